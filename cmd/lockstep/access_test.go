@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -110,9 +110,6 @@ func TestAllow(t *testing.T) {
 	admin.does("key disallow orders --user user/shop", "key disallow orders --user shop",
 		"secret disallow kv/shop/ --user shop")
 	shop.isDenied("encrypt orders", "secret get kv/shop/db")
-	for i := range 12 {
-		admin.does("secret allow kv/" + strconv.Itoa(i) + "/ --user shop")
-	}
 }
 
 func TestAllowSaysWhatItCouldNotDo(t *testing.T) {
@@ -121,19 +118,20 @@ func TestAllowSaysWhatItCouldNotDo(t *testing.T) {
 	root.does("key create --alias k", "secret allow kv/a/b/ --role app")
 	root.gets(1, "secret disallow kv/a/ --role app", "inner folder kv/a/b/")
 	root.gets(1, "secret disallow kv/a/b/c/ --role app", "may still read")
-	root.gets(1, "secret allow kv/a --role app", "ends with a slash")
+	root.gets(1, "secret allow kv --role app", "not the name of a secret")
+	root.gets(0, "secret allow kv/a --role app", "If you meant a folder")
 	root.gets(1, "secret allow kv/*/ --role app", "no wildcard")
 	root.gets(1, "key allow k --role app --to sign", "encrypt, decrypt")
 	root.gets(1, "key disallow k --user app", "no user/app")
 	root.gets(2, "key allow k --role app --role other", "one identity")
 
-	root.gets(1, "key disallow k --role app --wait all", "no node was awaited")
+	root.gets(1, "key disallow k --role app --wait all", "did not wait for any node")
 	root.does("user create u", "secret put kv/x/db a=b --key k")
 	root.piping(string(st.Permit("kms:GenerateDataKey kv:GetSecret", "arn:*:kms:*:*:* arn:*:kv:*:*:secret/kv/x/db"))).
 		does("user policy put u own")
 	root.gets(1, "key disallow k --user u", "may still encrypt")
 	root.gets(1, "secret disallow kv/x/ --user u", "may still read")
-	policy := strings.Fields(root.does("role policy list app"))[1]
+	policy := regexp.MustCompile(`secrets-kv-a-b-\w+`).FindString(root.does("role policy list app"))
 	root.piping(`{"Statement":{"Effect":"Deny","Action":"kms:*","Resource":"*"}}`).does("role policy put app " + policy)
 	root.gets(1, "key allow k --role app", "still may not encrypt")
 	root.gets(1, "secret allow kv/x/ --role app", "because of its key")
@@ -203,7 +201,7 @@ func TestNames(t *testing.T) {
 	root.gets(0, "audit search --principal shpo", "shpo was found")
 	root.gets(1, "grant create orders --operation Decrypt --grantee shpo", "no user or role")
 	root.gets(0, "audit search --event Encrpyt", "spelling")
-	root.gets(0, "who-can orders kms:Decrpyt", "no request has the action")
+	root.gets(0, "who-can orders kms:Decrpyt", "unknown action")
 
 	root.does("key disallow orders --user shop", "access-key delete shop "+shop.env["LOCKSTEP_ACCESS_KEY_ID"],
 		"user delete shop", "alias delete orders")

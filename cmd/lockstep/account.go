@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -14,12 +15,15 @@ func (a commands) account() *cobra.Command {
 	return a.ClientFlags(cli.Group("account", "Manage accounts (tenants)",
 		`An account is a tenant with its own keys and names. Only the operator account can use these commands, except
 'account alias', which every account can use.`,
-		a.accountCreate(), a.accountList(), a.accountDisable(), a.accountAlias()))
+		a.accountCreate(), a.accountList(), a.accountSuspend(), a.accountResume(), a.accountDisable(),
+		a.accountAlias()))
 }
 
 func (a commands) accountAlias() *cobra.Command {
 	set, drop := &kms.AccountAliasRequest{}, &kms.DeleteAccountAliasRequest{}
-	return cli.Group("alias", "Name your own account", "An account can have one alias, which people and tools can show. Requests name an account by its id, never by the alias.",
+	return cli.Group("alias", "Manage your account's alias",
+		"An account can have one alias, which is for display only. "+
+			"Requests must identify an account by its ID.",
 		cli.Command(a.App, &cobra.Command{Use: "create ALIAS", Short: "Set or replace your account's alias",
 			Long:    "Gives your account an alias of 3 to 63 lower-case letters, digits and single hyphens.",
 			Example: "  lockstep account alias create shop-production"},
@@ -39,14 +43,14 @@ func (a commands) accountAlias() *cobra.Command {
 			Example: "  lockstep account alias delete shop-production"}),
 			cli.NewEmptyOperation(kms.OpDeleteAccountAlias, (*client.Client).DeleteAccountAlias), drop,
 			cli.ArgsInto(&drop.AccountAlias),
-			cli.PrintSentence(func() string { return "The account has no alias any more." })))
+			cli.PrintSentence(func() string { return "The account alias was removed." })))
 }
 
 func (a commands) accountCreate() *cobra.Command {
 	r := &kms.CreateAccountRequest{}
 	cmd := &cobra.Command{Use: "create", Short: "Create an account; prints its root access key, once", Args: cobra.NoArgs,
 		Example: "  lockstep account create --name shop\n  lockstep account create --id 111122223333 --name shop -o json"}
-	cmd.Flags().StringVar(&r.AccountID, "id", "", "12-digit id (default: a random one)")
+	cmd.Flags().StringVar(&r.AccountID, "id", "", "12-digit account ID (default: random)")
 	cmd.Flags().StringVar(&r.Name, "name", "", "display name")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateAccount, (*client.Client).CreateAccount), r,
 		cli.ArgsInto(),
@@ -65,17 +69,49 @@ func (a commands) accountList() *cobra.Command {
 			return &all.Accounts, &all.NextMarker
 		},
 		func(w io.Writer, accounts []kms.AccountEntry) {
-			cli.Row(w, "ACCOUNT", "NAME", "OPERATOR", "DISABLED", "CREATED")
+			headings := []any{"ACCOUNT", "NAME", "OPERATOR", "DISABLED", "CREATED"}
+			if slices.ContainsFunc(accounts, func(e kms.AccountEntry) bool { return e.Suspended }) {
+				headings = append(headings, "SUSPENDED")
+			}
+			cli.Row(w, headings...)
 			cli.Spare(w, "CREATED")
 			for _, e := range accounts {
-				cli.Row(w, e.AccountID, e.Name, e.Operator, e.Disabled, e.CreatedAt)
+				cells := []any{e.AccountID, e.Name, e.Operator, e.Disabled, e.CreatedAt, e.Suspended}
+				cli.Row(w, cells[:len(headings)]...)
 			}
 		})
 }
 
+func (a commands) accountSuspend() *cobra.Command {
+	r := &kms.AccountRequest{}
+	cmd := cli.Grave(&cobra.Command{Use: "suspend ACCOUNT", Short: "Block an account until you resume it",
+		Long: `Blocks an account's credentials, sessions and logins at every API, and stops other accounts from
+using its keys. It never needs approval. Scheduled rotations and deletions continue.
+
+If the account's root access key was stolen, run 'lockstep operator root-access-key --tenant ID' before you resume.`,
+		Example: "  lockstep account suspend 111122223333 --wait all"})
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSuspendAccount, (*client.Client).SuspendAccount), r,
+		cli.ArgsInto(&r.AccountID), printSuspension)
+}
+
+func (a commands) accountResume() *cobra.Command {
+	r := &kms.AccountRequest{}
+	cmd := &cobra.Command{Use: "resume ACCOUNT", Short: "End the suspension of an account",
+		Long:    "Makes a suspended account's keys, credentials and unexpired sessions work again.",
+		Example: "  lockstep account resume 111122223333"}
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpResumeAccount, (*client.Client).ResumeAccount), r,
+		cli.ArgsInto(&r.AccountID), printSuspension)
+}
+
+func printSuspension(w io.Writer, a *kms.AccountAnswer) {
+	cli.Pairs(w, "ACCOUNT", a.Account.AccountID, "NAME", a.Account.Name, "SUSPENDED", a.Account.Suspended)
+}
+
 func (a commands) accountDisable() *cobra.Command {
 	r := &kms.AccountRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account and all of its access keys",
+	cmd := cli.Grave(&cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account permanently",
+		Long: "Permanently blocks an account's credentials and keys. To block them reversibly, use " +
+			"'lockstep account suspend'.",
 		Example: "  lockstep account disable 111122223333 --wait all"})
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableAccount, (*client.Client).DisableAccount), r,
 		cli.ArgsInto(&r.AccountID), func(w io.Writer, answer *kms.AccountAnswer) {
@@ -85,12 +121,13 @@ func (a commands) accountDisable() *cobra.Command {
 
 func (a commands) setting() *cobra.Command {
 	return a.ClientFlags(cli.Group("setting", "Show and change replicated settings",
-		"Settings that hold for the whole cluster. revocation_bound (1s to 1h) is how long a node that is cut off may "+
-			"go on honouring old rights.\n\nsite_away_after (1s to 7d, default 1h) is how long a site must have been "+
-			"away before rotated key material is used without it.\n\nacknowledge_sites (1 or 2, default 1) is how "+
-			"many sites must have a new key, new material or a secret before it is acknowledged. With 2, these are "+
-			"refused while no second site is in contact.\n\nrequire_mounts (default false) refuses the first secret "+
-			"of a mount that is not enabled, so that a mistyped path fails.",
+		"These settings apply to the whole cluster.\n\nrevocation_bound (1s to 1h) is how long a disconnected node "+
+			"can keep serving requests with outdated permissions.\n\nsite_away_after (1s to 7d, default 1h) is how "+
+			"long the cluster waits for an unreachable site before it uses rotated key material that the site does "+
+			"not have.\n\nacknowledge_sites (1 or 2, default 1) is how many sites must store a new key, key version "+
+			"or secret before the write is acknowledged. With 2, these writes fail while no second site is "+
+			"reachable.\n\nrequire_mounts (default false) requires a mount to be enabled before its first secret is "+
+			"written, so that a mistyped path fails.",
 		a.settingGet(), a.settingPut()))
 }
 

@@ -171,7 +171,7 @@ func TestAuditVerify(t *testing.T) {
 		args []string
 	}{
 		{2, "FILE is missing", nil},
-		{2, "--output is table or json", []string{"-o", "xml", dir}},
+		{2, "--output must be table or json", []string{"-o", "xml", dir}},
 		{2, "unknown flag", []string{"--frob", dir}},
 		{1, "no such file", []string{filepath.Join(dir, "none.jsonl")}},
 		{1, "no such file", []string{filepath.Join(dir, "none*")}},

@@ -16,6 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
+const rsaHelp = "use RSA-2048 instead of P-256, for KMIP appliances"
+
 // certOptions are the flags of the cert commands.
 type certOptions struct {
 	caDir, outDir string
@@ -25,24 +27,26 @@ type certOptions struct {
 
 func (o *certOptions) validity() (transport.Validity, error) {
 	if o.days < 0 || o.days > 36525 {
-		return transport.Validity{}, cli.UsageErrorf("--days is between 1 and 36525")
+		return transport.Validity{}, cli.UsageErrorf("--days must be between 1 and 36525")
 	}
 	return transport.Validity{For: time.Duration(o.days) * 24 * time.Hour}, nil
 }
 
 func newCertCommand() *cobra.Command {
-	return cli.Group("cert", "Issue and renew the cluster's certificates", `Makes the cluster's CA and the certificates it signs. Nodes trust each other and operators by this CA
-alone: keep ca-key.pem off the nodes. No key is ever overwritten; keys are written with mode 0600.`,
+	return cli.Group("cert", "Issue and renew the cluster's certificates", `Creates the cluster's CA and the
+certificates it signs. Nodes authenticate each other and operators with this CA alone, so keep ca-key.pem off
+the nodes. No key is ever overwritten; keys are written with mode 0600.`,
 		certCA(), certNode(), certOperator(), certServer(), certRenew())
 }
 
 func certCA() *cobra.Command {
 	var o certOptions
 	var name, before string
+	var useRSA bool
 	cmd := &cobra.Command{
-		Use: "ca", Short: "Make a certificate authority: ca.pem and ca-key.pem", Args: cobra.NoArgs,
+		Use: "ca", Short: "Create a certificate authority: ca.pem and ca-key.pem", Args: cobra.NoArgs,
 		Long: `Creates ca.pem and ca-key.pem. To replace an existing CA, use --beside. This also writes both.pem with the old
-and new CA certificates, for nodes to trust until you have renewed every certificate ('lockstep cert renew').`,
+and new CA certificates. Nodes must trust both.pem until you have renewed every certificate ('lockstep cert renew').`,
 		Example: `  lockstep cert ca --out certs
   lockstep cert ca --out new --beside certs`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -56,7 +60,11 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 					return err
 				}
 			}
-			ca, err := transport.NewCA(name, v)
+			newCA := transport.NewCA
+			if useRSA {
+				newCA = transport.NewRSACA
+			}
+			ca, err := newCA(name, v)
 			if err != nil {
 				return err
 			}
@@ -76,27 +84,27 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&name, "name", "Lockstep CA", "name that shows in the certificates")
+	cmd.Flags().StringVar(&name, "name", "Lockstep CA", "CA name shown in the certificates")
 	cmd.Flags().StringVar(&o.outDir, "out", ".", "folder to write to")
+	cmd.Flags().BoolVar(&useRSA, "rsa", false, rsaHelp)
 	cmd.Flags().StringVar(&before, "beside", "", "folder of the CA to replace")
 	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default ten years)")
 	return cmd
 }
 
 func certNode() *cobra.Command {
-	cmd := certLeaf("node NAME", "Make a node's certificate, for the other nodes",
+	cmd := certLeaf("node NAME", "Create a node's peer certificate",
 		"  lockstep cert node node-0 --host kms0.example.com --host 10.0.0.4 --ca certs --out certs", true,
 		func(ca *transport.CA, name string, o *certOptions, v transport.Validity) (*transport.Pair, error) {
 			return ca.IssueNode(name, o.hosts, v)
 		})
-	cmd.Long = `Makes a certificate and a new key for a new node. For a certificate that is about
-to expire or has expired, use 'lockstep cert renew': it keeps the key, by which
-the other nodes know this one.`
+	cmd.Long = `Creates a certificate and a new key for a new node. For a certificate that is about to expire or
+has expired, use 'lockstep cert renew', which keeps the key that identifies the node to its peers.`
 	return cmd
 }
 
 func certOperator() *cobra.Command {
-	return certLeaf("operator NAME", "Make an operator's client certificate",
+	return certLeaf("operator NAME", "Create an operator's client certificate",
 		"  lockstep cert operator alice --ca certs --out .", false,
 		func(ca *transport.CA, name string, _ *certOptions, v transport.Validity) (*transport.Pair, error) {
 			return ca.IssueOperator(name, v)
@@ -104,14 +112,20 @@ func certOperator() *cobra.Command {
 }
 
 func certServer() *cobra.Command {
-	return certLeaf("server NAME", "Make a certificate for a node's API; NAME names the files",
+	var useRSA bool
+	cmd := certLeaf("server NAME", "Create a node's API certificate, in files named after NAME",
 		"  lockstep cert server node-0-api --host kms0.example.com --host 127.0.0.1 --ca certs --out certs", true,
 		func(ca *transport.CA, _ string, o *certOptions, v transport.Validity) (*transport.Pair, error) {
 			if len(o.hosts) == 0 {
-				return nil, cli.UsageErrorf("--host is missing: clients check the name they dial")
+				return nil, cli.UsageErrorf("--host is required: specify the name that clients connect to")
+			}
+			if useRSA {
+				ca = ca.IssuingRSA()
 			}
 			return ca.IssueServer(o.hosts, v)
 		})
+	cmd.Flags().BoolVar(&useRSA, "rsa", false, rsaHelp)
+	return cmd
 }
 
 type issueFunc func(ca *transport.CA, name string, o *certOptions, v transport.Validity) (*transport.Pair, error)
@@ -124,8 +138,8 @@ func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Com
 		Use: use, Short: short, Example: example, Args: cli.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !transport.ValidName(args[0]) {
-				return cli.UsageErrorf("%q is no name: use 1 to 63 of a-z 0-9 - . beginning and ending with a "+
-					"letter or digit", args[0])
+				return cli.UsageErrorf("%q is not a valid name: use 1 to 63 lowercase letters, digits, hyphens or "+
+					"dots, beginning and ending with a letter or digit", args[0])
 			}
 			v, err := o.validity()
 			if err != nil {
@@ -155,7 +169,7 @@ func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Com
 	f.StringVar(&o.outDir, "out", ".", "folder to write to")
 	f.IntVar(&o.days, "days", 0, "days until it expires (default 825)")
 	if hosts {
-		f.StringArrayVar(&o.hosts, "host", nil, "DNS name or IP address it is valid for, repeatable")
+		f.StringArrayVar(&o.hosts, "host", nil, "DNS name or IP address to include, repeatable")
 	}
 	return cmd
 }
@@ -170,7 +184,7 @@ func printWritten(cmd *cobra.Command, files ...string) {
 func loadCA(dir string) (*transport.CA, error) {
 	ca, err := transport.LoadCA(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: give --ca the folder that has ca.pem and ca-key.pem", err)
+		return nil, fmt.Errorf("%w: set --ca to the folder that has ca.pem and ca-key.pem", err)
 	}
 	return ca, err
 }

@@ -28,9 +28,8 @@ nodes load them without a restart.
 
 --host adds a name, such as a load balancer's, to every FILE.
 
-The certificate of the CA itself is renewed in the same way. All that it has
-signed stays valid. To replace the CA and its key, see
-'lockstep cert ca --beside'.`,
+The certificate of the CA itself is renewed in the same way. Certificates that it has signed stay valid. To
+replace the CA and its key, see 'lockstep cert ca --beside'.`,
 		Example: `  lockstep cert renew certs/kms1.pem certs/kms1-api.pem --ca ca
   lockstep cert renew certs/kms1-api.pem --host kms.example.com --ca ca
   lockstep cert renew ca/ca.pem --ca ca`,
@@ -89,7 +88,7 @@ func renew(ca *transport.CA, file string, hosts []string, v transport.Validity) 
 		return nil, err
 	}
 	if len(hosts) > 0 && (old.IsCA || !slices.Contains(old.ExtKeyUsage, x509.ExtKeyUsageServerAuth)) {
-		return nil, errors.New("it is not a server's certificate, so it takes no --host")
+		return nil, errors.New("--host applies only to server certificates")
 	}
 	if err := transport.AddHosts(old, hosts); err != nil {
 		return nil, err
@@ -108,13 +107,15 @@ func readCertificate(file string) (*x509.Certificate, error) {
 	other, ok := errors.AsType[*text.OtherBlockError](err)
 	switch {
 	case ok && other.Type != "" && !bytes.Contains(content, []byte("CERTIFICATE-----")):
-		return nil, fmt.Errorf("it holds a %s and no certificate: name the certificate's file instead", other.Type)
+		return nil, fmt.Errorf("the file contains a %s and no certificate: specify the certificate file instead",
+			other.Type)
 	case ok && other.Type != "":
-		return nil, fmt.Errorf("it holds a %s, too: renew a copy that has the certificate alone", other.Type)
+		return nil, fmt.Errorf("the file also contains a %s: renew a copy that contains only the certificate",
+			other.Type)
 	case errors.Is(err, text.ErrDamagedCertificate) && (len(all) == 0 || all[0].IsCA): // The leaf is the damaged one.
 		return nil, fmt.Errorf("it %w", err)
 	case len(all) == 0:
-		return nil, errors.New("it holds no certificate")
+		return nil, errors.New("the file contains no certificate")
 	}
 	return all[0], nil
 }

@@ -153,6 +153,8 @@ var answers = map[*kms.Operation]any{
 	kms.OpGetCallerIdentity:  &kms.CallerIdentityAnswer{Account: "000000000000", ARN: "arn:aws:iam::000000000000:root", UserID: "000000000000"},
 	kms.OpCreateAccount:      &kms.CreateAccountAnswer{Account: account, AccessKeyID: "AKIATEST", SecretAccessKey: "the-secret"},
 	kms.OpListAccounts:       &kms.ListAccountsAnswer{Accounts: []kms.AccountEntry{account}},
+	kms.OpSuspendAccount:     &kms.AccountAnswer{Account: kms.AccountEntry{Suspended: true}},
+	kms.OpResumeAccount:      &kms.AccountAnswer{},
 	kms.OpDisableAccount:     &kms.AccountAnswer{Account: kms.AccountEntry{AccountID: "111122223333", Disabled: true}},
 	kms.OpGetSetting:         &kms.SettingAnswer{Name: "revocation_bound", Value: "60s"},
 	kms.OpPutAuthMount:       &kms.AuthMountAnswer{AuthMount: kms.AuthMountEntry{Path: "ci/jwt", DefaultRole: "build"}},
@@ -272,8 +274,9 @@ func (n *node) Unseal(_ context.Context, _ sys.Caller, share string, _ bool, _ s
 	return &sys.UnsealAnswer{SealStatus: n.SealStatus(), AttemptID: "attempt-1"}, nil
 }
 
-func (n *node) RootAccessKey(_ context.Context, _ sys.Caller, shares []kms.SensitiveString) (*sys.RootAccessKeyAnswer, error) {
-	for _, s := range shares {
+func (n *node) RootAccessKey(_ context.Context, _ sys.Caller, q *sys.RootAccessKeyRequest) (
+	*sys.RootAccessKeyAnswer, error) {
+	for _, s := range q.KeyShares {
 		n.given = append(n.given, string(s))
 	}
 	return &sys.RootAccessKeyAnswer{AccessKeyID: "AKIANEW", SecretAccessKey: "new-secret"}, nil
@@ -574,12 +577,14 @@ func TestFailuresNameTheRemedy(t *testing.T) {
 		addr, ca string
 		says     []string
 	}{
-		{"http://127.0.0.1:1," + sealed + ",http://127.0.0.1:2", "", []string{"no node could do this; http://127.0.0.1:1: ", "connection refused; " + sealed + ": This node is sealed; unseal it.", "; http://127.0.0.1:2: "}},
+		{"http://127.0.0.1:1," + sealed + ",http://127.0.0.1:2", "",
+			[]string{"no node could serve the request; http://127.0.0.1:1: ",
+				"connection refused; " + sealed + ": This node is sealed; unseal it.", "; http://127.0.0.1:2: "}},
 		{secure.URL, "", []string{"set LOCKSTEP_CACERT to the PEM file of the CA"}},
-		{secure.URL, filepath.Join(dir, transport.CACertFile), []string{"does not hold the CA of this certificate"}},
-		{"https://localhost" + port, ca, []string{"use an address that the certificate names"}},
-		{strings.Replace(plain, "http:", "https:", 1), "", []string{"write http:// in LOCKSTEP_ADDR"}},
-		{"http://127.0.0.1" + port, "", []string{"It may serve https://."}},
+		{secure.URL, filepath.Join(dir, transport.CACertFile), []string{"does not contain the CA of this certificate"}},
+		{"https://localhost" + port, ca, []string{"use an address listed in the certificate"}},
+		{strings.Replace(plain, "http:", "https:", 1), "", []string{"use http:// in LOCKSTEP_ADDR"}},
+		{"http://127.0.0.1" + port, "", []string{"The server may require https://."}},
 	} {
 		code, _, stderr := lockstep(t, map[string]string{"LOCKSTEP_ADDR": tt.addr, "LOCKSTEP_CACERT": tt.ca, "LOCKSTEP_ACCESS_KEY_ID": "A"}, "", "key", "list")
 		for _, says := range tt.says {
@@ -704,7 +709,8 @@ func TestReplace(t *testing.T) {
 	if len(n.calls) != 2 { // Both calls only read the members.
 		t.Errorf("a mistyped name led to %d calls", len(n.calls))
 	}
-	if code, stdout, stderr := lockstep(t, env, "", "operator", "replace", "node-0", "node-1"); code != 0 || stdout != "node-1 has the place of node-0.\n" {
+	if code, stdout, stderr := lockstep(t, env, "", "operator", "replace", "node-0", "node-1"); code != 0 ||
+		stdout != "node-1 has replaced node-0.\n" {
 		t.Errorf("%d %q %q", code, stdout, stderr)
 	}
 	if r, ok := n.calls[len(n.calls)-1].Request.(*kms.RemoveMemberRequest); !ok || r.Name != "node-0" {

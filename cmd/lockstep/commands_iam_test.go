@@ -31,6 +31,9 @@ var (
 	sessionAnswer  = &kms.SessionAnswer{AccessKeyID: "ASIASHOP", SecretAccessKey: "session-secret", SessionToken: "tok'en", Expiration: testTime,
 		AssumedRoleARN: "arn:aws:sts::000000000000:assumed-role/shop/s", AssumedRoleID: "AROASHOP:s", PackedPolicySize: 7, Subject: "sub-1"}
 
+	whoCanAnswer = &kms.WhoCanAnswer{Resource: testARN, Allowed: []kms.Verdict{allowedVerdict},
+		Principals: []kms.PrincipalAccess{{Principal: annARN, Access: kms.AccessYes, PolicyID: policyARN}}}
+
 	inlineAnswer   = &kms.InlinePolicyAnswer{Name: "ann", PolicyName: "p", PolicyDocument: document}
 	inlineList     = &kms.ListInlinePoliciesAnswer{PolicyNames: []string{"use-app"}}
 	attachedAnswer = &kms.ListAttachedPoliciesAnswer{AttachedPolicies: []kms.AttachedPolicy{{PolicyName: "use-app", PolicyARN: policyARN}}}
@@ -50,6 +53,10 @@ var identityAnswers = map[*kms.Operation]any{
 	kms.OpListSecretIDs:  &kms.ListSecretIDsAnswer{SecretIDs: []kms.SecretIDEntry{{Accessor: "a-1"}}},
 
 	kms.OpCreateRole: roleAnswer, kms.OpGetRole: roleAnswer, kms.OpUpdateRole: roleAnswer, kms.OpUpdateAssumeRolePolicy: roleAnswer, kms.OpRevokeSessions: roleAnswer,
+	kms.OpDescribeAccess: suspendedShop, kms.OpSuspendAccess: suspendedShop,
+	kms.OpResumeAccess:    &kms.AccessAnswer{},
+	kms.OpListSuspensions: &kms.ListSuspensionsAnswer{Identities: []kms.AccessIdentity{suspendedShop.Identity}},
+
 	kms.OpListRoles: &kms.ListRolesAnswer{Roles: []kms.IdentityEntry{roleAnswer.Role}},
 
 	kms.OpCreateAccessKey:      &kms.AccessKeyAnswer{AccessKey: keyEntry, SecretAccessKey: "new-secret"},
@@ -72,11 +79,14 @@ var identityAnswers = map[*kms.Operation]any{
 	kms.OpCreateTrustAnchor: &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry, Warnings: []string{"There is no role x."}}, kms.OpGetTrustAnchor: &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry}, kms.OpUpdateTrustAnchor: &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry},
 	kms.OpListTrustAnchors: &kms.ListTrustAnchorsAnswer{TrustAnchors: []kms.TrustAnchorEntry{anchorEntry}},
 
-	kms.OpSimulatePrincipalPolicy: &kms.SimulateAnswer{Verdict: allowedVerdict},
-	kms.OpWhoCan:                  &kms.WhoCanAnswer{Allowed: []kms.Verdict{allowedVerdict}, Others: []string{"arn:aws:iam::222233334444:root"}},
-	kms.OpListEntitiesForPolicy:   &kms.ListEntitiesForPolicyAnswer{Users: []kms.PolicyEntity{{Name: "ann", ID: "AIDAANN", Attached: true}}, Roles: []kms.PolicyEntity{{Name: "shop", ID: "AROASHOP", Bounds: true}}},
-	kms.OpGetSessionToken:         &kms.SessionTokenAnswer{AccessKeyID: "ASIASHOP", SecretAccessKey: "session-secret", SessionToken: "tok'en", Expiration: testTime},
-	kms.OpAssumeRole:              sessionAnswer, kms.OpAssumeRoleWithWebIdentity: sessionAnswer,
+	kms.OpSimulatePrincipalPolicy: &kms.SimulateAnswer{Verdict: allowedVerdict, Access: kms.AccessYes},
+	kms.OpWhoCan:                  whoCanAnswer,
+	kms.OpWhoCanAccess:            whoCanAnswer,
+	kms.OpListAccess: &kms.ListAccessAnswer{
+		Resources: []kms.ResourceAccess{{Type: "folder", Resource: "kv/a/"}}},
+	kms.OpListEntitiesForPolicy: &kms.ListEntitiesForPolicyAnswer{Users: []kms.PolicyEntity{{Name: "ann", ID: "AIDAANN", Attached: true}}, Roles: []kms.PolicyEntity{{Name: "shop", ID: "AROASHOP", Bounds: true}}},
+	kms.OpGetSessionToken:       &kms.SessionTokenAnswer{AccessKeyID: "ASIASHOP", SecretAccessKey: "session-secret", SessionToken: "tok'en", Expiration: testTime},
+	kms.OpAssumeRole:            sessionAnswer, kms.OpAssumeRoleWithWebIdentity: sessionAnswer,
 }
 
 // identityCommands returns the tests for users, groups, roles and access keys.
@@ -93,13 +103,14 @@ func identityCommands() map[string]commandTest {
 		"user groups":   {"user groups ann", "", kms.OpListGroupsForUser, ann, "AGPAPAY", `"groups": [`},
 		"account alias": {"account alias create shop", "", kms.OpCreateAccountAlias, &kms.AccountAliasRequest{AccountAlias: "shop"}, "alias is shop.\n", "{}"},
 		"its alias":     {"account alias list", "", kms.OpListAccountAliases, &kms.Empty{}, "ALIAS\nshop\n", `"account_aliases": [`},
-		"no alias":      {"account alias delete shop", "", kms.OpDeleteAccountAlias, &kms.DeleteAccountAliasRequest{AccountAlias: "shop"}, "no alias any more.\n", "{}"},
-		"group create":  {"group create payments --path /team/", "", kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "payments", Path: "/team/"}, "AGPAPAY", `"group": {`},
-		"group get":     {"group get payments", "", kms.OpGetGroup, &kms.IdentityListRequest{Name: "payments"}, "USER     ann\n", `"users": [`},
-		"group list":    {"group list", "", kms.OpListGroups, &kms.ListRequest{}, "payments  AGPAPAY", `"groups": [`},
-		"group delete":  {"group delete payments", "", kms.OpDeleteGroup, &kms.IdentityRequest{Name: "payments"}, "payments is deleted.\n", "{}"},
-		"group add":     {"group add-user payments ann", "", kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "payments", UserName: "ann"}, "ann is in payments.\n", "{}"},
-		"group remove":  {"group remove-user payments ann", "", kms.OpRemoveUserFromGroup, &kms.GroupMemberRequest{Name: "payments", UserName: "ann"}, "ann is not in payments.\n", "{}"},
+		"no alias": {"account alias delete shop", "", kms.OpDeleteAccountAlias,
+			&kms.DeleteAccountAliasRequest{AccountAlias: "shop"}, "alias was removed.\n", "{}"},
+		"group create": {"group create payments --path /team/", "", kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "payments", Path: "/team/"}, "AGPAPAY", `"group": {`},
+		"group get":    {"group get payments", "", kms.OpGetGroup, &kms.IdentityListRequest{Name: "payments"}, "USER     ann\n", `"users": [`},
+		"group list":   {"group list", "", kms.OpListGroups, &kms.ListRequest{}, "payments  AGPAPAY", `"groups": [`},
+		"group delete": {"group delete payments", "", kms.OpDeleteGroup, &kms.IdentityRequest{Name: "payments"}, "payments is deleted.\n", "{}"},
+		"group add":    {"group add-user payments ann", "", kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "payments", UserName: "ann"}, "ann is in payments.\n", "{}"},
+		"group remove": {"group remove-user payments ann", "", kms.OpRemoveUserFromGroup, &kms.GroupMemberRequest{Name: "payments", UserName: "ann"}, "ann is not in payments.\n", "{}"},
 		"role create": {"role create shop --trust $DIR/policy --description d --max-session 2h --tag a=b --boundary " + policyARN, "", kms.OpCreateRole,
 			&kms.CreateRoleRequest{Name: "shop", AssumeRolePolicyDocument: `{"Version":"file"}`, Description: "d", MaxSessionDuration: ptr(7200), PermissionsBoundary: policyARN, Tags: map[string]string{"a": "b"}},
 			`TRUST POLICY         {"Version":"2012-10-17"}`, `"assume_role_policy_document": "{\n\t\"Version\"`},
@@ -116,11 +127,21 @@ func identityCommands() map[string]commandTest {
 		"revoke all":        {"role revoke-sessions shop", "", kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "shop"}, "AROASHOP", `"sessions_valid_from"`},
 		"revoke before":     {"role revoke-sessions shop --before 2026-01-02T04:04:05+01:00", "", kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "shop", Before: &testTime}, "AROASHOP", ""},
 
+		"suspend": {"access suspend role/shop --yes", "", kms.OpSuspendAccess, &kms.AccessRequest{Name: "role/shop"},
+			"role/shop is suspended", `"suspended"`},
+		"resume": {"access resume role/shop", "", kms.OpResumeAccess, &kms.AccessRequest{Name: "role/shop"},
+			"no longer suspended", ""},
+		"list suspended": {"access list-suspended", "", kms.OpListSuspensions, &kms.ListRequest{}, "shop", ""},
+
 		"role logins": {"role update shop --role-id r --token-ttl 1m --token-uses 0 --any-azp", "", kms.OpUpdateRole,
 			&kms.UpdateRoleRequest{Name: "shop", RoleID: new("r"), TokenTTL: new(60), TokenUses: new(0),
 				AnyAZP: new(true)}, "AROASHOP", ""},
 		"secret-id create": {"role secret-id create shop --ttl 10m --uses 1", "", kms.OpCreateSecretID,
 			&kms.CreateSecretIDRequest{Name: "shop", Lifetime: new(600), Uses: new(1)}, "s-1", `"s-1"`},
+		"secret-id import, base64": {"role secret-id import shop", "c2VjcmV0Cgo=\n", kms.OpImportSecretID,
+			&kms.ImportSecretIDRequest{Name: "shop", SecretID: "c2VjcmV0Cgo="}, "ACCESSOR", `"accessor"`},
+		"secret-id import, .env": {"role secret-id import shop", "ROLE_ID=r\r\nexport VAULT_SECRET_ID='s='\r\n",
+			kms.OpImportSecretID, &kms.ImportSecretIDRequest{Name: "shop", SecretID: "s="}, "ACCESSOR", `"accessor"`},
 		"secret-id import": {"role secret-id import shop", "s-1\n", kms.OpImportSecretID,
 			&kms.ImportSecretIDRequest{Name: "shop", SecretID: "s-1"}, "a-1", `"a-1"`},
 		"secret-id list": {"role secret-id list shop", "", kms.OpListSecretIDs,
@@ -169,7 +190,9 @@ func addPolicyTests(tests map[string]commandTest, noun string, ops [9]*kms.Opera
 		tests[noun+" policy "+name] = tt
 	}
 	if noun != "group" {
-		tests[noun+" boundary put"] = commandTest{noun + " boundary put n " + policyARN, "", ops[7], &kms.PutBoundaryRequest{Name: "n", PermissionsBoundary: policyARN}, "n is bounded by " + policyARN + ".\n", "{}"}
+		tests[noun+" boundary put"] = commandTest{noun + " boundary put n " + policyARN, "", ops[7],
+			&kms.PutBoundaryRequest{Name: "n", PermissionsBoundary: policyARN},
+			"n now has the permissions boundary " + policyARN + ".\n", "{}"}
 		tests[noun+" boundary delete"] = commandTest{noun + " boundary delete n", "", ops[8], n, "n has no boundary.\n", "{}"}
 	}
 }
@@ -195,12 +218,21 @@ func policyCommands() map[string]commandTest {
 		"version get":         {"policy version get " + policyARN + " v2", "", kms.OpGetPolicyVersion, &kms.GetPolicyVersionRequest{PolicyARN: policyARN, VersionID: "v2"}, document + "\n", `"version_id": "v2"`},
 		"version get default": {"policy version get " + policyARN, "", kms.OpGetPolicyVersion, &kms.GetPolicyVersionRequest{PolicyARN: policyARN}, document + "\n", ""},
 		"version list":        {"policy version list " + policyARN, "", kms.OpListPolicyVersions, policy, "v2       yes      2026-01-02T03:04:05Z", `"versions": [`},
-		"version set-default": {"policy version set-default " + policyARN + " v1", "", kms.OpSetDefaultPolicyVersion, version, "v1 of " + policyARN + " counts.\n", "{}"},
-		"version delete":      {"policy version delete " + policyARN + " v1", "", kms.OpDeletePolicyVersion, version, "v1 of " + policyARN + " is deleted.\n", "{}"},
-		"policy simulate":     {"policy simulate" + ask, "", kms.OpSimulatePrincipalPolicy, asked, "STATEMENT  number 1\n", `"statement": 1`},
+		"version set-default": {"policy version set-default " + policyARN + " v1", "",
+			kms.OpSetDefaultPolicyVersion, version,
+			"v1 of " + policyARN + " is now the default version.\n", "{}"},
+		"version delete": {"policy version delete " + policyARN + " v1", "", kms.OpDeletePolicyVersion, version,
+			"v1 of " + policyARN + " is deleted.\n", "{}"},
+		"policy simulate": {"policy simulate" + ask, "", kms.OpSimulatePrincipalPolicy, asked,
+			"STATEMENT  number 1\n", `"statement": 1`},
 		"policy explain": {"policy explain" + ask, "", kms.OpSimulatePrincipalPolicy, asked, annARN + " may do kms:Encrypt on " + testARN + " (allowed).\nA policy of the user allows it.\nThe statement number 1 of the identity policy " + policyARN + " decides.\n",
 			`"decision": "allowed"`},
-		"who-can": {"who-can alias/app kms:Encrypt --limit 9", "", kms.OpWhoCan, &kms.WhoCanRequest{KeyID: "alias/app", Action: "kms:Encrypt", Limit: 9}, annARN + "  identity policy  " + policyARN + "  number 1   -\narn:aws:iam::222233334444:root      another account or service\n", `"arn:aws:iam::222233334444:root"`},
+		"access show": {"access show user/shop", "", kms.OpDescribeAccess, &kms.AccessRequest{Name: "user/shop"},
+			"kv/a/", `"resources"`},
+		"who-can": {"who-can alias/app kms:Encrypt --limit 9", "", kms.OpWhoCan,
+			&kms.WhoCanRequest{KeyID: "alias/app", Action: "kms:Encrypt", Limit: 9}, "number 1", `"allowed"`},
+		"who-can of a folder": {"who-can kv/a/ read", "", kms.OpWhoCanAccess,
+			&kms.WhoCanAccessRequest{Resource: "kv/a/", Action: "kv:GetSecret", Limit: 1000}, annARN, `"principals"`},
 	}
 }
 
@@ -325,15 +357,16 @@ func TestIdentityMisuse(t *testing.T) {
 	}{
 		"no name":           {"user create", 2, "NAME is missing"},
 		"no user":           {"access-key create", 2, "USER is missing"},
-		"user and root":     {"access-key create ann --root", 2, `too many: "ann"`},
+		"user and root":     {"access-key create ann --root", 2, `too many arguments: "ann"`},
 		"no key id":         {"access-key delete ann", 2, "ACCESS-KEY-ID is missing"},
 		"no trust":          {"role create shop", 2, "trust"},
 		"no trust file":     {"role create shop --trust /nowhere/trust", 1, "/nowhere/trust"},
 		"binary trust":      {"role create shop --trust " + binary, 1, "is not UTF-8"},
 		"half a second":     {"role create shop --max-session 3600500ms --trust -", 2, "--max-session"},
 		"update of nothing": {"role update shop", 2, "description"},
+		"unconfirmed":       {"access suspend role/shop", 2, "--yes"},
 		"before in words":   {"role revoke-sessions shop --before yesterday", 2, "--before"},
-		"policy of nothing": {"user policy put ann p", 1, "standard input holds no policy document"},
+		"policy of nothing": {"user policy put ann p", 1, "standard input contains no policy document"},
 		"tag without value": {"user tag ann team", 2, "NAME=VALUE"},
 		"tag twice":         {"role tag shop a=1 a=2", 2, "NAME=VALUE"},
 		"principal of no":   {"policy simulate --action kms:Encrypt", 2, "principal"},
@@ -395,7 +428,7 @@ func TestPolicyLint(t *testing.T) {
 		"right as JSON":  {"--kind trust -o json", trust, 0, "{\n  \"problems\": []\n}\n", ""},
 		"unusual":        {unusual, "", 0, unusual + ":2:46: warning: ", ""},
 		"no JSON":        {"-", "Effect: Allow", 1, "<stdin>:1:1: ", "valid identity policy\n"},
-		"nothing":        {"", " \n", 1, "", "standard input holds no policy document\n"},
+		"nothing":        {"", " \n", 1, "", "standard input contains no policy document\n"},
 		"no file":        {"/nowhere/policy", "", 1, "", "/nowhere/policy"},
 		"what output":    {"-o yaml", trust, 2, "", "--output"},
 		"what kind":      {"--kind bucket", trust, 2, "", "--kind"},
@@ -418,3 +451,5 @@ func TestDamagedBundleIsNotSent(t *testing.T) {
 		t.Errorf("%d %q, %d calls", code, stderr, len(n.calls))
 	}
 }
+
+var suspendedShop = &kms.AccessAnswer{Identity: kms.AccessIdentity{Type: "role", Name: "shop", Suspended: true}}

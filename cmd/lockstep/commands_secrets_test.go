@@ -65,12 +65,12 @@ func TestSecretsAreRefusedForTheTrueReason(t *testing.T) {
 		{"kv/a a=-", "", 1, "the input is empty"},
 		{"kv/a a=hunter2\xe4", "", 1, "argument 1 after NAME is not UTF-8"},
 		{"kv/a --random \xe4", "", 1, "--random is not UTF-8"},
-		{"kv/\xe4 a=b", "", 1, "perhaps Latin-1"},
+		{"kv/\xe4 a=b", "", 1, "may be Latin-1"},
 		{"kv/a a=@hunter2", "", 1, `write \@`},
 		{"kv/a a=b hunter2", "", 2, "argument 2 after NAME is not FIELD=VALUE"},
 		{"kv/a a=hunter2 a=b", "", 2, "twice"},
 		{"kv/a a=- b=-", "hunter2", 2, "only one field"},
-		{"kv/a a=hunter2 --random b", "", 2, "exclude"},
+		{"kv/a a=hunter2 --random b", "", 2, "used together"},
 		{"a=hunter2 b=c", "", 2, "NAME is missing"},
 	} {
 		code, _, stderr := lockstep(t, env, tt.stdin, strings.Fields("secret put "+tt.args)...)

@@ -95,13 +95,14 @@ func generalCommands() map[string]commandTest {
 		"audit report": {"audit report arn:k --since 2026-01-01", "", kms.OpLookupEvents,
 			&kms.LookupEventsRequest{KeyID: "arn:k", StartTime: "2026-01-01T00:00:00Z", Limit: 1000},
 			"arn:aws:iam::000000000000:user/ann  1      1        2026-01-02T03:04:05Z  2026-01-02T03:04:05Z  Decrypt 1   192.0.2.1 1\n", `"refused": 1`},
-		"audit checkpoint":     {"audit checkpoint", "", kms.OpGetAuditCheckpoint, &kms.Empty{}, "node-0  7        aGFzaA", `"cluster_id": "00ff"`},
-		"members":              {"operator members", "", kms.OpReadMembers, &kms.Empty{}, "node-0", `"api_addr": "http://127.0.0.1:8200"`},
-		"allow":                {"operator allow node-4", "", kms.OpAllowMember, &kms.AllowMemberRequest{Name: "node-4"}, "node-4 may join.", "{}"},
-		"allow key":            {"operator allow node-4 --key SHA256:00", "", kms.OpAllowMember, &kms.AllowMemberRequest{Name: "node-4", Key: "SHA256:00"}, "node-4 may join.", "{}"},
-		"level":                {"operator level", "", kms.OpGetLevel, &kms.Empty{}, "NEXT LEVEL  2\nTAKEN FROM  2026-01-02T03:04:05Z\n", `"going_back": "every node can return"`},
-		"add":                  {"operator add node-4", "", kms.OpAllowMember, &kms.AllowMemberRequest{Name: "node-4"}, "node-4 may join.", "{}"},
-		"promote":              {"operator promote node-0", "", kms.OpPromoteMember, &kms.MemberRequest{Name: "node-0"}, "node-0 has a vote as soon as it has caught up.\n", "{}"},
+		"audit checkpoint": {"audit checkpoint", "", kms.OpGetAuditCheckpoint, &kms.Empty{}, "node-0  7        aGFzaA", `"cluster_id": "00ff"`},
+		"members":          {"operator members", "", kms.OpReadMembers, &kms.Empty{}, "node-0", `"api_addr": "http://127.0.0.1:8200"`},
+		"allow":            {"operator allow node-4", "", kms.OpAllowMember, &kms.AllowMemberRequest{Name: "node-4"}, "node-4 may join.", "{}"},
+		"allow key":        {"operator allow node-4 --key SHA256:00", "", kms.OpAllowMember, &kms.AllowMemberRequest{Name: "node-4", Key: "SHA256:00"}, "node-4 may join.", "{}"},
+		"level":            {"operator level", "", kms.OpGetLevel, &kms.Empty{}, "NEXT LEVEL  2\nTAKEN FROM  2026-01-02T03:04:05Z\n", `"going_back": "every node can return"`},
+		"add":              {"operator add node-4", "", kms.OpAllowMember, &kms.AllowMemberRequest{Name: "node-4"}, "node-4 may join.", "{}"},
+		"promote": {"operator promote node-0", "", kms.OpPromoteMember,
+			&kms.MemberRequest{Name: "node-0"}, "node-0 becomes a voter as soon as it has caught up.\n", "{}"},
 		"demote":               {"operator demote node-4", "", kms.OpDemoteMember, &kms.MemberRequest{Name: "node-4"}, "node-4 has no vote.\n1 node votes: no node may fail.\n", "{}"},
 		"transfer-leader":      {"operator transfer-leader", "", kms.OpTransferLeadership, &kms.TransferLeadershipRequest{}, "LEADER  node-1\n", `"leader_name": "node-1"`},
 		"transfer-leader name": {"operator transfer-leader node-1", "", kms.OpTransferLeadership, &kms.TransferLeadershipRequest{Name: "node-1"}, "LEADER  node-1\n", ""},
@@ -113,9 +114,10 @@ func generalCommands() map[string]commandTest {
 		"rekey status":         {"operator rekey status", "", kms.OpRekeyStatus, &kms.Empty{}, "UNSEAL  any 3 of 5 shares\nREKEY   none is under way\n", `"threshold": 3`},
 		"rekey prove":          {"operator rekey prove", "new-one", kms.OpRekeyProve, &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"new-one"}}, "PROVEN       1\nNOT PROVEN   2, 3\n", `"proven": [`},
 		"rekey finish":         {"operator rekey finish", "new-one\nnew-two", kms.OpRekeyFinish, &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"new-one", "new-two"}}, "NOT PROVEN  3\nTO UNSEAL   node-2\n", `"rekey_id": "0a0b"`},
-		"rekey cancel":         {"operator rekey cancel", "", kms.OpRekeyCancel, &kms.Empty{}, "the present ones stay valid", "{}"},
-		"destruction":          {"operator destruction status", "", kms.OpDestructionStatus, &ceremony.DestructionStatusRequest{}, "2026-01-02T03:04:05Z  1 node, 1 not known\n", `"reason": "it is sealed"`},
-		"operator report":      {"operator report", "", kms.OpGetClusterStatus, &kms.Empty{}, "12 calls, 1 refused, 2 failed", `"requests": 7`},
+		"rekey cancel": {"operator rekey cancel", "", kms.OpRekeyCancel, &kms.Empty{},
+			"the current ones stay valid", "{}"},
+		"destruction":     {"operator destruction status", "", kms.OpDestructionStatus, &ceremony.DestructionStatusRequest{}, "2026-01-02T03:04:05Z  1 node, 1 not known\n", `"reason": "it is sealed"`},
+		"operator report": {"operator report", "", kms.OpGetClusterStatus, &kms.Empty{}, "12 calls, 1 refused, 2 failed", `"requests": 7`},
 		"site status": {"operator site status", "", kms.OpListSites, &kms.Empty{},
 			"Without site a there is no majority.", `"behind_entries": 2`},
 		"site bound": {"operator site bound b 3d", "", kms.OpSetSiteBound,
@@ -138,10 +140,15 @@ func generalCommands() map[string]commandTest {
 		"level hold off": {"operator level hold --off", "", kms.OpHoldLevel, &kms.HoldLevelRequest{Off: true}, "LEVEL", ""},
 		"remove":         {"operator remove node-4", "", kms.OpRemoveMember, &kms.RemoveMemberRequest{Name: "node-4"}, "node-4 is removed.\n1 node votes: no node may fail.\n", "{}"},
 		"release": {"operator snapshot release", "", kms.OpRelease, &ceremony.ReleaseRequest{},
-			"done when they are due", `"released"`},
+			"deletions now run on schedule", `"released"`},
 		"auto-unseal":          {"operator auto-unseal", "", kms.OpGetAutoUnseal, &kms.Empty{}, "file:0a0b  2026-01-02T03:04:05Z  yes\nfile:0c0d  2026-01-02T03:04:05Z  no: ", `"void": true`},
 		"auto-unseal add":      {"operator auto-unseal add", "share-one\nshare-two", kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"share-one", "share-two"}}, "file:0a0b", `"keys": [`},
 		"auto-unseal remove k": {"operator auto-unseal remove file:a", "", kms.OpRemoveAutoUnseal, &ceremony.RemoveAutoUnsealRequest{Name: "file:a"}, "Only key shares unseal the nodes.\n", ""},
+
+		"account suspend": {"account suspend 111122223333", "", kms.OpSuspendAccount,
+			&kms.AccountRequest{AccountID: "111122223333"}, "SUSPENDED  yes", `"suspended": true`},
+		"account resume": {"account resume 111122223333", "", kms.OpResumeAccount,
+			&kms.AccountRequest{AccountID: "111122223333"}, "SUSPENDED  no", `"account_id"`},
 	}
 }
 
@@ -294,10 +301,17 @@ func TestClientCommands(t *testing.T) {
 	ran := map[string]bool{"lockstep operator seal": true, "lockstep audit tail": true, "lockstep operator snapshot save": true}
 	ran["lockstep file encrypt"], ran["lockstep file decrypt"] = true, true // covered by file_test.go
 	ran["lockstep volume open"] = true                                      // covered by volume_linux_test.go
+	// secret_change_test.go covers these.
+	ran["lockstep secret patch"], ran["lockstep secret rollback"] = true, true
 	// TestRejoin, in package integration, covers this one.
 	called[kms.OpRejoinSite] = true
 	ran["lockstep operator site rejoin"] = true
 	ran["lockstep operator rejoin"] = true
+	called[kms.OpListAccess] = true // the second call of 'access show'
+	for verb, op := range approvalCommands {
+		called[op] = true
+		ran["lockstep approval "+verb] = true
+	}
 	for line, op := range kmipCommands {
 		called[op] = true
 		ran["lockstep kmip "+line] = true
@@ -319,6 +333,7 @@ func TestClientCommands(t *testing.T) {
 			t.Errorf("%s has no row in the tables of commandTest", op.Name)
 		}
 	}
+	ran["lockstep run"] = true // It replaces the process, so its tests run the binary.
 	visitRunnable(root, func(cmd *cobra.Command) {
 		if _, calls := kms.OperationByName(cmd.Annotations[cli.OperationKey]); calls && !ran[cmd.CommandPath()] {
 			t.Errorf("'%s' has no row in the tables of commandTest", cmd.CommandPath())
@@ -341,6 +356,9 @@ func (tt *commandTest) run(t *testing.T) {
 		stderr = ""
 	}
 	if tt.op == kms.OpDeleteImportedKeyMaterial { // See TestDeleteMaterialNamesSecrets.
+		stderr = ""
+	}
+	if tt.op == kms.OpDeleteUser && strings.Contains(stderr, "access suspend user/ann --deleted") {
 		stderr = ""
 	}
 	if code != 0 || stderr != "" || !strings.Contains(stdout, tt.table) {
@@ -369,6 +387,7 @@ func (tt *commandTest) run(t *testing.T) {
 		t.Errorf("as JSON: %d %q", code, stdout)
 	}
 	n.refuse = map[*kms.Operation]error{tt.op: kms.Errorf(kms.CodeAccessDenied, "You may not.")}
+	n.refuse[kms.OpSimulatePrincipalPolicy] = n.refuse[tt.op] // who-can falls back on it.
 	code, stdout, stderr = lockstep(t, env, tt.stdin, args...)
 	if code != 1 || stdout != "" || !strings.HasPrefix(stderr, "lockstep: You may not. (access_denied, request ") {
 		t.Errorf("refused: %d %q %q", code, stdout, stderr)

@@ -27,18 +27,20 @@ func (a commands) doctor() *cobra.Command {
 	var production bool
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
-		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state, certificates, free space,
-the audit trail, key shares, backups, versions and levels, voters, sites and fault tolerance. It names keys that
-nobody can manage. It suggests a fix for each problem, and lists the checks that your identity has no access to.
+		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state,
+certificates, free space, the audit log, key shares, backups, versions, feature levels, voters, sites and fault
+tolerance. It names keys that nobody can manage, limits that are nearly reached, and changes that are waiting
+for approval. It suggests a fix for each problem, and always lists what it could not check.
 
-It also lists what the cluster misses of the checklist for production: separate machines, synchronized clocks, no
-swap, limits for memory and files, a copy of the audit trail, scheduled backups, spare key shares, and a root key that
-is put away. These items count as problems only with --production.
+It also lists unmet items of the production checklist: separate machines, synchronized clocks, no swap, limits
+for memory and files, a copy of the audit log, scheduled backups, spare key shares, and a root access key that
+is not in daily use. These items count as problems only with --production, which also recommends approvals.
 
 With --data-dir it checks a stopped node's data directory instead. With --config it also checks that node's
 certificates and audit files, including rotated ones. It changes nothing.
 
-Exit status 1 if it finds a problem. Reminders, such as the open items of a rejoin, never change the exit status.`,
+Exit status 1 if it finds a problem. Reminders, such as changes to review after a failover, never change the exit
+status.`,
 		Example: `  lockstep doctor
   lockstep doctor --production
   LOCKSTEP_METRICS_TOKEN=... lockstep doctor -o json
@@ -46,7 +48,7 @@ Exit status 1 if it finds a problem. Reminders, such as the open items of a rejo
   lockstep doctor --config /etc/lockstep/config.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if production && dir+configFile != "" {
-				return cli.UsageErrorf("--production checks a running cluster: leave out --data-dir and --config")
+				return cli.UsageErrorf("--production checks a running cluster: omit --data-dir and --config")
 			}
 			d, err := a.diagnose(cmd.Context(), dir, configFile, token)
 			if err != nil {
@@ -54,32 +56,37 @@ Exit status 1 if it finds a problem. Reminders, such as the open items of a rejo
 			}
 			if production {
 				d.Findings, d.Checklist = append(d.Findings, d.Checklist...), []kms.Finding{}
+			} else {
+				d.Recommended = nil
 			}
 			if err := a.Print(d, func(w io.Writer) { printDiagnosis(w, d) }); err != nil {
 				return err
 			}
 			if n := len(d.Findings); n > 0 {
-				return fmt.Errorf("things that need doing: %d", n)
+				return fmt.Errorf("problems found: %d", n)
 			}
-			if production && len(d.Hidden) > 0 {
+			if production && d.Incomplete {
 				return fmt.Errorf("checks that could not be run: %d", len(d.Hidden))
 			}
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&production, "production", false, "also fail for missed checklist items and checks not run")
+	cmd.Flags().BoolVar(&production, "production", false,
+		"also fail on unmet checklist items and skipped essential checks")
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
 	cmd.Flags().StringVar(&configFile, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
-		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites", "ListOpenItems"))
+		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites", "ListOpenItems", "ListAccounts",
+		"GetClusterStatus", "ListApprovals"))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (*statuscmd.Diagnosis, error) {
-	d := &statuscmd.Diagnosis{Findings: []kms.Finding{}, Hidden: []string{}, Checklist: []kms.Finding{}}
+	d := &statuscmd.Diagnosis{Findings: []kms.Finding{}, Checklist: []kms.Finding{},
+		Hidden: []string{"the running cluster, and the contents of encrypted records: run 'lockstep doctor'"}}
 	switch {
 	case dir != "" && configFile != "":
-		return nil, cli.UsageErrorf("--config names the data directory: leave out --data-dir")
+		return nil, cli.UsageErrorf("--config names the data directory: omit --data-dir")
 	case configFile != "":
 		cfg, err := config.Load(configFile, os.LookupEnv, nil)
 		if err != nil {
@@ -87,6 +94,7 @@ func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (
 		}
 		return d, errors.Join(checkDataDir(d, cfg.DataDir), checkConfiguredFiles(d, cfg))
 	case dir != "":
+		d.Hidden = append(d.Hidden, "configuration, certificates and audit files: use --config instead of --data-dir")
 		return d, checkDataDir(d, dir)
 	}
 	return statuscmd.Diagnose(ctx, a.App, token)
@@ -125,6 +133,9 @@ func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg config.Node) error {
 			addFinding(d, "config", text)
 		}
 	}
+	if len(cfg.Audit.Sinks) > 0 {
+		d.Hidden = append(d.Hidden, "the copies in audit.sinks: run 'lockstep audit verify' on each")
+	}
 	if cfg.Audit.File == "" {
 		return nil
 	}
@@ -140,10 +151,10 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	case len(d.Findings)+len(d.Reminders) > 0:
 	case len(d.Hidden) > 0:
 		fmt.Fprintln(w, "No problem was found, but not everything could be checked.")
-	case len(d.Checklist) > 0:
+	case len(d.Checklist)+len(d.Recommended) > 0:
 		fmt.Fprintln(w, "No problem was found.")
 	default:
-		fmt.Fprintln(w, "Nothing needs doing.")
+		fmt.Fprintln(w, "No action is needed.")
 	}
 	for _, f := range slices.Concat(d.Findings, d.Reminders) {
 		fmt.Fprintf(w, "! %s\n  %s\n", f.Text, f.Advice)
@@ -152,10 +163,13 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 		fmt.Fprintln(w, d.Bearing)
 	}
 	for _, text := range d.Hidden {
-		fmt.Fprintf(w, "? not looked at: %s\n", text)
+		fmt.Fprintf(w, "? not checked: %s\n", text)
 	}
 	backupcmd.ListOpenItems(w, "FIRST OPEN ITEMS", d.OpenItems)
 	statuscmd.AppendSites(w, d.Sites)
+	for _, f := range d.Recommended {
+		fmt.Fprintf(w, "\nRecommended:\n- %s\n  %s\n", f.Text, f.Advice)
+	}
 	if len(d.Checklist) > 0 {
 		fmt.Fprintln(w, "\nBefore production:")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/operatorcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -31,6 +32,13 @@ func TestAdviceCanBeTyped(t *testing.T) {
 			seen++
 			if err := validateCommandLine(line[1], true); err != nil {
 				t.Errorf("%s: %s: %v", check, line[0], err)
+			}
+		}
+	}
+	for _, l := range limits.All {
+		for _, line := range quoted.FindAllStringSubmatch(l.Remedy, -1) {
+			if err := validateCommandLine(line[1], false); err != nil {
+				t.Errorf("%s: %s: %v", l.Name, line[0], err)
 			}
 		}
 	}
@@ -69,7 +77,8 @@ func TestDoctor(t *testing.T) {
 	}
 	n.members.Members[2].Voter, n.members.Members[2].Demoted = false, true
 	code, stdout, stderr = lockstep(t, env, "", "doctor")
-	if code != 1 || !strings.Contains(stdout, "'lockstep operator promote node-2'") || stderr != "lockstep: things that need doing: 2\n" {
+	if code != 1 || !strings.Contains(stdout, "'lockstep operator promote node-2'") ||
+		stderr != "lockstep: problems found: 2\n" {
 		t.Errorf("%d %q %q", code, stdout, stderr)
 	}
 	n.members.Members[2].Voter, n.members.Members[2].Demoted = true, false
@@ -80,8 +89,10 @@ func TestDoctor(t *testing.T) {
 	n.pages = map[*kms.Operation][]any{kms.OpLookupEvents: {unreadable, unreadable, given("2026-01-02T03:04:05Z"), &kms.LookupEventsAnswer{}, &kms.LookupEventsAnswer{}, &kms.LookupEventsAnswer{}}}
 	n.answers = map[*kms.Operation]any{kms.OpRekeyStatus: &ceremony.RekeyStatusAnswer{Pending: &ceremony.PendingRekey{CreatedAt: time.Unix(1, 0).UTC(), Missing: []int{2, 3}}}}
 	code, stdout, _ = lockstep(t, env, "", "doctor")
-	if code != 1 || !strings.Contains(stdout, "! nodes that cannot read all of their audit files: 1\n") || !strings.Contains(stdout, "! nobody has given a key share since 2025-01-02\n") ||
-		!strings.Contains(stdout, "! a rekey is under way since 1970-01-01, and nobody has proven share 2, 3\n") {
+	if code != 1 || !strings.Contains(stdout, "! nodes that cannot read all of their audit files: 1\n") ||
+		!strings.Contains(stdout, "! nobody has submitted a key share since 2025-01-02\n") ||
+		!strings.Contains(stdout,
+			"! a rekey has been in progress since 1970-01-01, and nobody has proven share 2, 3\n") {
 		t.Errorf("%d %q", code, stdout)
 	}
 	if code, _, _ := lockstep(t, env, "", "doctor", "--data-dir", t.TempDir()); code != 1 {
@@ -110,7 +121,7 @@ func TestDoctorSaysWhenItCouldNotLook(t *testing.T) {
 	for _, hidden := range [][]string{nil, {"votes"}} {
 		var out strings.Builder
 		printDiagnosis(&out, &statuscmd.Diagnosis{Hidden: hidden})
-		if strings.Contains(out.String(), "Nothing needs doing") != (hidden == nil) {
+		if strings.Contains(out.String(), "No action is needed") != (hidden == nil) {
 			t.Errorf("with %q hidden: %s", hidden, &out)
 		}
 	}
@@ -127,7 +138,8 @@ func TestDoctorAndStatusThroughOneAddress(t *testing.T) {
 	env := serve(t, n)
 	for command, want := range map[string]int{"status": 0, "doctor": 1} {
 		code, stdout, stderr := lockstep(t, env, "", command)
-		if code != want || !strings.Contains(stdout, "! node-4 is not well") || strings.Contains(stdout, "Only these") {
+		if code != want || !strings.Contains(stdout, "! node-4 is unhealthy") ||
+			strings.Contains(stdout, "Only these") {
 			t.Errorf("%s: %d %q %q", command, code, stdout, stderr)
 		}
 	}
@@ -141,7 +153,34 @@ func TestDoctorSaysThatItCouldNotSeeAutoUnsealKeys(t *testing.T) {
 	n := &node{members: &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0", Voter: true, Healthy: true}}}}
 	n.refuse = map[*kms.Operation]error{kms.OpGetAutoUnseal: kms.Errorf(kms.CodeAccessDenied, "No.")}
 	_, stdout, _ := lockstep(t, serve(t, n), "", "doctor")
-	if !strings.Contains(stdout, "? not looked at: auto-unseal keys") {
+	if !strings.Contains(stdout, "? not checked: auto-unseal keys") {
 		t.Error(stdout)
+	}
+}
+
+// Whichever call fails, doctor lists its error or its subject. The calls are those that doctor is seen to make.
+func TestDoctorListsEveryFailedCall(t *testing.T) {
+	run := func(refused *kms.Operation) (*node, string) {
+		n := &node{members: &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0", Voter: true, Healthy: true}}}}
+		n.refuse = map[*kms.Operation]error{refused: kms.Errorf(kms.CodeAccessDenied, "Refused by the test.")}
+		_, stdout, _ := lockstep(t, serve(t, n), "", "doctor", "-o", "json")
+		var d statuscmd.Diagnosis
+		if err := json.Unmarshal([]byte(stdout), &d); err != nil {
+			t.Fatal(err)
+		}
+		return n, strings.Join(d.Hidden, "\n")
+	}
+	n, _ := run(nil)
+	if len(n.calls) < 6 {
+		t.Fatalf("only %d calls", len(n.calls))
+	}
+	for _, call := range n.calls {
+		want := "Refused by the test."
+		if call.Operation == kms.OpListAccounts {
+			want = "in other accounts"
+		}
+		if _, hidden := run(call.Operation); !strings.Contains(hidden, want) {
+			t.Errorf("%s fails silently:\n%s", call.Operation.Name, hidden)
+		}
 	}
 }

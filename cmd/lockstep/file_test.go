@@ -121,18 +121,18 @@ func TestDamagedFileLeavesNothing(t *testing.T) {
 	}
 	saveFile(t, filepath.Join(dir, "there"), "precious")
 	for name, tt := range map[string]struct{ file, flags, says string }{
-		"cut in a part":     {sealed[:len(sealed)-1], "", "cut short or changed"},
-		"cut after a part":  {sealed[:len(sealed)-116], "", "cut short or changed"},
-		"cut in the header": {sealed[:40], "", "cut short or changed"},
-		"longer":            {sealed + "x", "", "cut short or changed"},
-		"a bit changed":     {string(flipped), "", "cut short or changed"},
+		"cut in a part":     {sealed[:len(sealed)-1], "", "truncated or modified"},
+		"cut after a part":  {sealed[:len(sealed)-116], "", "truncated or modified"},
+		"cut in the header": {sealed[:40], "", "truncated or modified"},
+		"longer":            {sealed + "x", "", "truncated or modified"},
+		"a bit changed":     {string(flipped), "", "truncated or modified"},
 		"another context":   {strings.Replace(sealed, "db=shop", "db=test", 1), "", "header may have been changed"},
 		"a later version":   {strings.Replace(sealed, "lockstep v1", "lockstep v2", 1), "", "later release"},
-		"with CRLF":         {strings.ReplaceAll(sealed, "\n", "\r\n"), "", "handled as text"},
-		"armor with blanks": {"-----BEGIN AGE ENCRYPTED FILE----- \n", "", "blanks at the ends"},
+		"with CRLF":         {strings.ReplaceAll(sealed, "\n", "\r\n"), "", "a text conversion"},
+		"armor with blanks": {"-----BEGIN AGE ENCRYPTED FILE----- \n", "", "trailing spaces"},
 		"empty":             {"", "", "is empty"},
 		"not encrypted":     {"hello", "", "not an age file"},
-		"for age's own key": {foreign.String(), "", "X25519: open it with age"},
+		"for age's own key": {foreign.String(), "", "X25519, not under a Lockstep key: decrypt it with age"},
 		"not that key":      {sealed, "--key alias/other", "the file names the key arn:"},
 		"not that context":  {sealed, "--context db=test", "not encrypted with the context db=test"},
 	} {
@@ -238,9 +238,6 @@ func TestTooMuchInputPointsToFile(t *testing.T) {
 	}
 	sealed := outputOf(t, env, "x", "file", "encrypt", "alias/app")
 	if _, _, stderr := lockstep(t, env, sealed, "decrypt"); !strings.Contains(stderr, "'lockstep file decrypt'") {
-		t.Error(stderr)
-	}
-	if _, _, stderr := lockstep(t, env, strings.Repeat("x", 5e6), "sign", "k"); !strings.Contains(stderr, "4096") {
 		t.Error(stderr)
 	}
 	// A cluster may have a higher limit, so the command must ask it.

@@ -14,12 +14,13 @@ import (
 func (a commands) health() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use: "health", Short: "Exit 0 when a node serves, or with --all when one may be stopped", Args: cobra.NoArgs,
-		Long: `Asks the first address's node whether it can serve cryptography now: exit status 0 if it can, else 1.
-That is for container health checks.
+		Use: "health", Short: "Check a node's health, or whether one node can be stopped", Args: cobra.NoArgs,
+		Long: `Checks whether the node at the first address can serve cryptographic requests. The exit status is
+0 if it can, and 1 otherwise. Use this for container health checks.
 
-With --all, the exit status is 0 only when every member serves, every voter votes, and there are at least three
-voters, so that one node may be stopped. That needs the address of each member, or an identity that may list them.`,
+With --all, the exit status is 0 only when one node can be stopped safely. Every member must be serving requests,
+every voter must be voting, and there must be at least three voters. --all requires the address of each member, or
+permission to list the members.`,
 		Example: "  lockstep health --all\n  lockstep health --addr https://127.0.0.1:8200 --cacert ca.pem -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if all {
@@ -53,11 +54,11 @@ voters, so that one node may be stopped. That needs the address of each member, 
 				return err
 			}
 			if !h.CanServeCrypto {
-				return fmt.Errorf("the node cannot serve cryptography: %s", h.Reason)
+				return fmt.Errorf("the node cannot serve cryptographic requests: %s", h.Reason)
 			}
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "ask every member, and say whether one may be stopped")
+	cmd.Flags().BoolVar(&all, "all", false, "check every member, and report whether one can be stopped")
 	return a.ClientFlags(cli.Calls(cmd, "Health"))
 }

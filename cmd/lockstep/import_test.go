@@ -144,12 +144,12 @@ func TestImportReadsPrivateKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, tt := range map[string][2]string{
-		"a certificate":   {block("CERTIFICATE", certificate), "holds a certificate"},
-		"the same, DER":   {string(certificate), "holds a certificate"},
-		"public, DER":     {string(spki), "holds a public key"},
+		"a certificate":   {block("CERTIFICATE", certificate), "contains a certificate"},
+		"the same, DER":   {string(certificate), "contains a certificate"},
+		"public, DER":     {string(spki), "contains a public key"},
 		"a PFX file":      {"\x30\x10\x02\x01\x03\x30\x0b\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01", "openssl pkcs12"},
 		"cut off":         {block("PRIVATE KEY", ec8)[:80], "block 1"},
-		"a public key":    {block("PUBLIC KEY", ec8), "holds a public key"},
+		"a public key":    {block("PUBLIC KEY", ec8), "contains a public key"},
 		"encrypted":       {block("ENCRYPTED PRIVATE KEY", ec8), "encrypted with a passphrase"},
 		"damaged":         {block("EC PRIVATE KEY", []byte{1}), "damaged"},
 		"parameters only": {block("EC PARAMETERS", []byte{6}), "no private key"},
@@ -175,9 +175,9 @@ func TestImportRefusesHere(t *testing.T) {
 	}
 	try(string(x509.MarshalPKCS1PrivateKey(key)), "takes at most 190 bytes",
 		"--wrapping-algorithm", "RSAES_OAEP_SHA_256")
-	try(strings.Repeat("x", 9000), "holds 9000 bytes and no private key")
-	try("", "holds 0 bytes")
-	try(strings.Repeat("x", 32), `"ROT13" is not known here`, "--wrapping-algorithm", "ROT13")
+	try(strings.Repeat("x", 9000), "contains 9000 bytes and no private key")
+	try("", "contains 0 bytes")
+	try(strings.Repeat("x", 32), `"ROT13" is not supported by this command`, "--wrapping-algorithm", "ROT13")
 	n.answers[kms.OpGetParametersForImport] = &kms.GetParametersForImportAnswer{PublicKey: []byte("no key")}
 	try(strings.Repeat("x", 32), "not readable")
 	ec, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

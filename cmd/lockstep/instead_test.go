@@ -30,7 +30,7 @@ func TestAWrongDirectoryNamesWhatToGive(t *testing.T) {
 		{"merge", filepath.Join(data, "raft"), "'lockstep operator snapshot merge " + data + "'"},
 		{"restore", data, "'lockstep operator snapshot merge " + data + "'"},
 		{"merge", filepath.Join(parent, "elsewhere", "before-restore"), "'lockstep operator destruction status'"},
-		{"save", "", "names no file"},
+		{"save", "", "FILE is empty"},
 	} {
 		code, _, problem := lockstep(t, env, "", "operator", "snapshot", tt.verb, tt.at)
 		if code != 1 || !strings.Contains(problem, tt.says) {

@@ -22,6 +22,7 @@ import (
 
 // kmipCommands are the commands that this file runs against a real node.
 var kmipCommands = map[string]*kms.Operation{"list": kms.OpListObjects, "restore": kms.OpRestoreObject,
+	"create": kms.OpGenerateObject, "revoke": kms.OpDeactivateObject,
 	"rename": kms.OpRenameObject, "client create": kms.OpCreateKMIPClient, "client renew": kms.OpRenewKMIPClient,
 	"client revoke": kms.OpRevokeKMIPClient, "client list": kms.OpListKMIPClients}
 

@@ -37,11 +37,11 @@ func TestMigrateAWSKeys(t *testing.T) {
 		lockstep key disable alias/app
 		lockstep key create --alias alias/signer --key-spec ECC_NIST_P256 --key-usage SIGN_VERIFY
 		lockstep key create --alias alias/gone; lockstep key schedule-deletion alias/gone; echo x | lockstep encrypt alias/aws/s3`)
-	aws.fails("lockstep migrate aws", "this very cluster")
+	aws.fails("lockstep migrate aws", "point to this cluster")
 
 	const count = `lockstep key list -o json | jq '"keys=\(.keys | length)."'`
 	here.ok("lockstep user create ann; lockstep key create --alias alias/taken")
-	here.fails("lockstep migrate aws --dry-run", "2 skipped, 2 would migrate", "already names another key")
+	here.fails("lockstep migrate aws --dry-run", "2 skipped, 2 would migrate", "already points to another Lockstep key")
 	here.ok(count, "keys=1.")
 	here.fails("lockstep migrate aws", "1 migrated, 2 skipped, 1 unfinished", "new material", "policy statement 2")
 	here.ok("lockstep key describe alias/app; lockstep key tags list alias/app", "Disabled", "orders", "shop", arn)

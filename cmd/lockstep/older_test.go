@@ -40,9 +40,9 @@ func TestBackupOfALaterLevel(t *testing.T) {
 		code         int
 		out, problem string
 	}{
-		{"save", 0, "whole, by its checksum", saysOlder + " 1000"},
+		{"save", 0, "intact according to its checksum", saysOlder + " 1000"},
 		{"inspect", 0, "1.1000.0", saysOlder + " 1000"},
-		{"verify", 0, "whole, by its checksum", saysOlder + " 1000"},
+		{"verify", 0, "intact according to its checksum", saysOlder + " 1000"},
 		{"restore", 1, "", "install release 1000 or later on this machine"},
 		{"merge", 1, "", "install release 1000 or later on this machine"},
 	} {

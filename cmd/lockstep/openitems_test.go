@@ -87,7 +87,7 @@ func TestRemindersChangeNoExitStatus(t *testing.T) {
 		n.forming = slices.Repeat([]sys.Health{{Name: "node-0", Initialized: true, CanServeCrypto: true,
 			CanWrite: true, Leader: true, Warnings: &warnings}}, 10)
 		code, out, problem := lockstep(t, serve(t, n), "", strings.Fields(line)...)
-		return fmt.Sprint(code, problem, strings.Count(out, "not looked at")), out
+		return fmt.Sprint(code, problem, strings.Count(out, "not checked")), out
 	}
 	for _, line := range []string{"doctor", "doctor --production", "status", "health"} {
 		want, _ := run(line, nil)

@@ -41,6 +41,7 @@ func validateCommandLine(line string, whole bool) error {
 	if err != nil {
 		return err
 	}
+	cli.AcceptDays(cmd)
 	if err := cmd.ParseFlags(rest); errors.Is(err, pflag.ErrHelp) {
 		return nil
 	} else if err != nil {

@@ -44,7 +44,7 @@ func TestBackupsThroughStandardStreams(t *testing.T) {
 		}
 	}
 	code, _, problem := lockstep(t, env, whole, "operator", "snapshot", "restore", "-", "--drill")
-	if code != 2 || !strings.Contains(problem, "give the shares as arguments") {
+	if code != 2 || !strings.Contains(problem, "pass the shares as arguments") {
 		t.Errorf("restore - without shares: %d %s", code, problem)
 	}
 }
@@ -69,7 +69,7 @@ func TestBackupsThroughNamedPipes(t *testing.T) {
 		t.Errorf("%d %s %s", code, out, problem)
 	}
 	if code, _, problem = lockstep(t, nil, "", "operator", "snapshot", "verify", "/dev/zero"); code != 1 ||
-		!strings.Contains(problem, "does not begin as one") {
+		!strings.Contains(problem, "has no backup header") {
 		t.Errorf("an endless stream: %d %s", code, problem)
 	}
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -99,14 +99,14 @@ func TestSaveToBucket(t *testing.T) {
 	}{
 		{"save", "s3://backups/prod/a.backup", 0, "VERIFIED"},
 		{"verify", "s3://backups/prod/a.backup", 0, "VERIFIED"},
-		{"save", "s3://backups/prod/a.backup", 1, "no backup is replaced"},
+		{"save", "s3://backups/prod/a.backup", 1, "backups are never overwritten"},
 		{"save", "s3://backups/prod/monday", 0, "VERIFIED"},
 		{"verify", "s3://backups/prod/monday", 0, "VERIFIED"},
 		{"verify", "s3://backups/prod", 1, "name the file"},
-		{"save", "s3://backups/prod", 1, "names no file"},
-		{"save", "s3://backups/other/", 1, "names no file"},
-		{"save", "s3://backups", 1, "names no file"},
-		{"save", t.TempDir(), 1, "names no file"},
+		{"save", "s3://backups/prod", 1, "is not a file name"},
+		{"save", "s3://backups/other/", 1, "is not a file name"},
+		{"save", "s3://backups", 1, "is not a file name"},
+		{"save", t.TempDir(), 1, "is not a file name"},
 		{"save", "gs://backups/a.backup", 2, "gs:// is not supported"},
 		{"verify", "https://example.com/a.backup", 2, "https:// is not supported"},
 		{"save", "s3:/backups/a.backup", 2, "s3://BUCKET"},

@@ -31,20 +31,22 @@ var removals = []struct {
 	note     string
 }{
 	{[]string{"key schedule-deletion"},
-		"Once it is too late to cancel the deletion, the only way back is to merge an older backup with " +
+		"After the key is deleted, you can recover it only by merging an older backup with " +
 			"`--key`."},
 	{[]string{"key delete-material"},
 		"The key itself stays. To undo this, import the material again, or merge an older backup with `--key`."},
 	{[]string{"secret delete"},
 		"To undo this, run `lockstep secret undelete`."},
 	{[]string{"secret destroy", "secret destroy-all"},
-		"The command asks for the secret's name, unless you give `--yes`. To undo it, merge an older backup " +
+		"The command asks for the secret's name, unless you pass `--yes`. To undo it, merge an older backup " +
 			"with `--secret`."},
-	{[]string{"secret put", "secret update", "mount tune"},
+	{[]string{"secret put", "secret patch", "secret rollback", "secret update", "mount tune"},
 		"All versions stay until a write under `max_versions` or `drop_oldest` destroys the oldest. To get " +
 			"those back, merge an older backup with `--secret`."},
 	{[]string{"kmip client revoke"},
-		"The objects stay. To let the client in again, give it the files of `lockstep kmip client renew`."},
+		"The objects stay. To restore the client's access, install new files from `lockstep kmip client renew`."},
+	{[]string{"kmip revoke"},
+		"The value stays. To undo this, run `lockstep kmip restore --active`."},
 	{[]string{"kmip rename"},
 		"The value stays. To undo this, give the object its old name again."},
 	{[]string{"alias delete", "alias update"},
@@ -55,7 +57,21 @@ var removals = []struct {
 	{[]string{"key tags add", "key tags remove", "key update-description", "setting put"},
 		"The old value is not kept. To undo this, set it again."},
 	{[]string{"key disallow", "secret disallow"},
-		"To undo this, allow it again."},
+		"To undo this, grant the permission again."},
+	{[]string{"access suspend"},
+		"The command asks first, unless you pass `--yes`. `lockstep access resume` unblocks the identity, but " +
+			"does not restore its sessions."},
+	{[]string{"approval enable"},
+		"The command asks first, unless you pass `--yes`. To undo it, enable the previous approvers again, or run " +
+			"`lockstep approval disable`."},
+	{[]string{"approval disable"},
+		"The command lists the held deletions and asks first, unless you pass `--yes`. To recover a deleted key, " +
+			"merge an older backup with `--key`."},
+	{[]string{"approval approve"},
+		"The command asks first, unless you pass `--yes`. Until the change is made, `lockstep approval reject` " +
+			"stops it."},
+	{[]string{"approval reject"},
+		"No data is lost. To ask again, repeat the request, or cancel the deletion and schedule it again."},
 	{[]string{"grant retire", "grant revoke"},
 		"To undo this, create the grant again."},
 	{[]string{"custom-key-store delete"},
@@ -65,14 +81,14 @@ var removals = []struct {
 	{[]string{"custom-key-store disconnect"},
 		"The keys stay. To undo this, connect the store again."},
 	{[]string{"volume format"},
-		"With `--overwrite`, the data on the device is lost for good."},
+		"With `--overwrite`, the data on the device is lost permanently."},
 	{[]string{"volume rotate"},
 		"Recovery keys and other key slots stay. To undo this, you need a backup of the header and the old key."},
 	{[]string{"migrate aws re-encrypt"},
 		"The old ciphertexts stay, so you can go back to them."},
 	{[]string{"operator snapshot restore"},
-		"The command asks if anything would be lost or come back, and keeps the previous state for 30 days. " +
-			"Merge that for its keys and secrets, or restore it to undo everything."},
+		"If the restore would lose or bring back anything, the command asks for confirmation. It keeps the previous " +
+			"state for 30 days. Merge that state to recover its keys and secrets, or restore it to undo everything."},
 	{[]string{"operator snapshot release"},
 		"To get a destroyed key back, merge an older backup with `--key`, or for a KMIP object with `--secret`."},
 	{[]string{"operator recover"},
@@ -80,10 +96,10 @@ var removals = []struct {
 			"merge another one or recover from it."},
 	{[]string{"operator failover", "operator site failover"},
 		"The command asks first, keeps every data directory and holds pending deletions. To undo it, let the " +
-			"old nodes rejoin, and with sites switch over to them."},
+			"old nodes rejoin, and then, if you use sites, switch over to their site."},
 	{[]string{"operator rejoin", "operator site rejoin"},
-		"The command asks first, and says how to undo each revocation that it repeats. `lockstep operator " +
-			"destruction status` shows where and how long each node keeps its former state."},
+		"The command asks first, and says how to undo each revocation that it reapplies. `lockstep operator " +
+			"destruction status` shows where and how long each node keeps its data from before the rejoin."},
 	{[]string{"operator open-item accept"},
 		"With `--all`, the command asks first. To undo it, revoke the access or set the old value again."},
 	{[]string{"operator open-item dismiss"},
@@ -91,13 +107,13 @@ var removals = []struct {
 	{[]string{"operator init"},
 		"`--again` makes the earlier shares invalid. There are no keys to lose at that time."},
 	{[]string{"operator rekey finish"},
-		"Earlier backups still need the old shares. Only another rekey replaces the new ones."},
+		"Earlier backups still need the old shares. Only another rekey replaces the new shares."},
 	{[]string{"operator rekey cancel"},
-		"The present shares stay valid, and you can begin the rekey again."},
+		"The current shares stay valid, and you can begin the rekey again."},
 	{[]string{"operator cancel-unseal", "operator cancel-collect"},
 		"Nothing stored is lost, and the holders can submit their shares again."},
 	{[]string{"operator root-access-key"},
-		"The root's earlier access keys cannot be brought back. All other access keys stay."},
+		"The root user's previous access keys cannot be restored. All other access keys stay."},
 	{[]string{"operator reset-key-policy"},
 		"To undo this, give the printed policy to `lockstep key policy put`."},
 	{[]string{"operator auto-unseal remove"},
@@ -111,13 +127,15 @@ var removals = []struct {
 	{[]string{"cert renew"},
 		"To undo this, put `FILE.old` back."},
 	{[]string{"dev"},
-		"Without `--data`, the keys are lost for good when the command ends."},
+		"Without `--data`, the keys are lost permanently when the command ends."},
+	{[]string{"account suspend"},
+		"The account's data is kept. To undo this, run `lockstep account resume`."},
 	{[]string{"account disable"},
 		"The account's keys are kept, but this cannot be undone."},
 	{[]string{"access-key delete"},
 		"This cannot be undone: a new access key has a new secret."},
 	{[]string{"role secret-id delete"},
-		"Whoever still has the secret id can register it again with `lockstep role secret-id import`."},
+		"Anyone who still has the secret ID can register it again with `lockstep role secret-id import`."},
 	{[]string{"role revoke-sessions"},
 		"This cannot be undone, but callers can assume the role again."},
 	{[]string{"account alias create", "account alias delete", "auth-mount put", "auth-mount delete",
@@ -129,10 +147,10 @@ var removals = []struct {
 		"policy version delete", "oidc-provider delete", "oidc-provider update", "oidc-provider untag",
 		"oidc-provider remove-client-id", "oidc-provider set-thumbprints", "trust-anchor delete",
 		"trust-anchor update"},
-		"What this removes or replaces is not kept. To undo it, find the old value in the audit trail, and set " +
-			"it again."},
+		"Lockstep does not keep what you change or delete. To undo this, find the old value in the audit log, and " +
+			"set it again."},
 	{[]string{"profile set", "profile remove"},
-		"The files that the profile names stay. To undo this, set or add the profile again."},
+		"Files that the profile refers to are kept. To undo this, set or add the profile again."},
 	{[]string{"logout"},
 		"To undo this, log in again."},
 }

@@ -14,6 +14,7 @@ import (
 // harmless lists the last words of commands that remove nothing. Any other command counts as destructive, so a new
 // command must be added here or to removals.
 var harmless = strings.Fields(`
+	list-suspended resume
 	bind bound identity kill man recipient setup switchover
 	activate add add-client-id add-user allow assume-role attach attached auto-unseal aws ca cancel-deletion
 	checkpoint close connect create deactivate decapsulate decrypt derive-shared-secret describe disable disconnect
@@ -22,14 +23,14 @@ var harmless = strings.Fields(`
 	kubernetes last-usage last-used level lint list list-retirable locked-keys members merge node open operator
 	policy promote prove public-key random re-encrypt rekey replicate report restart rotate save seal search server
 	set-default show sign simulate status tag tail top transfer-leader undelete unseal update-primary-region vault
-	credentials login use verify verify-mac version who-can whoami
+	credentials login run use verify verify-mac version who-can whoami
 `)
 
 // despiteTheirNames are the commands that remove something although their last word is harmless elsewhere.
 var despiteTheirNames = []string{"volume rotate", "key tags add", "account alias create", "account disable"}
 
 // onlyAdding are the commands that remove nothing although their last word does elsewhere.
-var onlyAdding = []string{"kmip client renew", "kmip restore"}
+var onlyAdding = []string{"kmip client renew", "kmip restore", "migrate kmip"}
 
 func TestEveryDestructiveCommandSaysHowToUndoIt(t *testing.T) {
 	root := newRootCommand(cli.SystemStreams())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/approvalcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/auditcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cryptocmd"
@@ -21,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/mountcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/operatorcmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/runcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/secretcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/setupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
@@ -37,7 +39,7 @@ type runError struct{ error }
 func (e runError) Unwrap() error { return e.error }
 
 // run runs one command line and returns the exit status: 0 for success, 1 for a refusal or failure, and 2 for a usage
-// error.
+// error. 'lockstep run' adds 126 and 127.
 func run(ctx context.Context, args []string, s cli.Streams) int {
 	root := newRootCommand(s, args...)
 	cmd, err := root.ExecuteContextC(ctx)
@@ -50,6 +52,9 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 		return 2
 	}
 	fmt.Fprintf(last, "lockstep: %s\n", cli.OneLine(err))
+	if e, ok := errors.AsType[runcmd.StartError](err); ok {
+		return e.Status()
+	}
 	return 1
 }
 
@@ -60,11 +65,11 @@ type commands struct{ *cli.App }
 func newRootCommand(s cli.Streams, args ...string) *cobra.Command {
 	root := cli.Group("lockstep", "A key management cluster", `Lockstep is a key management cluster: AWS KMS on your own machines.
 
-Client commands read LOCKSTEP_ADDR (comma-separated URLs of the nodes), LOCKSTEP_ACCESS_KEY_ID and
-LOCKSTEP_SECRET_ACCESS_KEY, or LOCKSTEP_SESSION_TOKEN instead of them, and LOCKSTEP_REGION, LOCKSTEP_CACERT,
-LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY, LOCKSTEP_ACCOUNT and LOCKSTEP_SITE where they are needed.
-What these leave out comes from
-'lockstep login' and from a profile (LOCKSTEP_PROFILE, 'lockstep profile').
+Client commands connect to LOCKSTEP_ADDR (comma-separated URLs of the nodes). They authenticate with
+LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY, or with LOCKSTEP_SESSION_TOKEN. When needed, they also read
+LOCKSTEP_REGION, LOCKSTEP_CACERT, LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY, LOCKSTEP_ACCOUNT and LOCKSTEP_SITE.
+Values that are not set in the environment come from 'lockstep login' and from a profile (LOCKSTEP_PROFILE,
+'lockstep profile'). Without other credentials, commands log in with LOCKSTEP_ROLE and LOCKSTEP_WEB_IDENTITY_TOKEN_FILE.
 
 Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.Example = `  lockstep dev
@@ -89,7 +94,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(iamcmd.Commands(c.App)...)
 	root.AddCommand(statuscmd.Commands(c.App)...)
 	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App), kubecmd.Command(c.App), volumecmd.Command(c.App))
-	root.AddCommand(newManCommand())
+	root.AddCommand(approvalcmd.Command(c.App), runcmd.Command(c.App), newManCommand())
 	explainRemovals(root)
 	cli.MeetGuesses(root)
 	if cmd, _, err := root.Find(args); err == nil {

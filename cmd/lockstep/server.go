@@ -168,7 +168,7 @@ func checkConfig(out io.Writer, cfg config.Node) error {
 	if cfg.AllowUnlockedMemory {
 		fmt.Fprintln(out, "warning: allow_unlocked_memory is set; key memory may be swapped to disk")
 	}
-	fmt.Fprintln(out, "not looked at: the data directory, whether audit sinks accept records, ports,")
+	fmt.Fprintln(out, "not checked: the data directory, whether audit sinks accept records, ports,")
 	fmt.Fprintln(out, "and whether a region that is left out still holds keys")
 	return nil
 }

@@ -145,13 +145,13 @@ func TestSetupOverwritesNothing(t *testing.T) {
 	mustSucceed(t, err, api.VerifyHostname("lb"))
 
 	for _, tt := range []struct{ away, args, want string }{
-		{"", "a=10.0.0.9", "has a=10.0.0.1:8200 already"},
+		{"", "a=10.0.0.9", "already has node a=10.0.0.1:8200"},
 		{"", "e=10.0.0.4", "need the same port"},
 		{"", "a=10.0.0.1 --host other", "cert renew"},
-		{"prod/operator", "e=10.0.0.5", "put it back"},
+		{"prod/operator", "e=10.0.0.5", "restore it"},
 		{"prod/operator/ca-key.pem", "e=10.0.0.5", "need the CA"},
 		{"prod/operator/nodes.txt", "e=10.0.0.5", "did not write it"},
-		{"prod/operator/added-d.txt", "d=10.0.0.4", "exists already"},
+		{"prod/operator/added-d.txt", "d=10.0.0.4", "already exists: move it"},
 		{"prod/a/api-key.pem", three, "lacks api-key.pem"},
 	} {
 		if tt.away != "" {
@@ -198,8 +198,9 @@ func TestSetupLeavesTheDraftOfAnotherRun(t *testing.T) {
 func TestSetupRefusesBeforeItWrites(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for args, want := range map[string]string{
-		"": "NAME=HOST is missing", "a": "write NAME=HOST", "a=": "write NAME=HOST", "../a=h": "a name has",
-		"operator=h": "operator's folder", "a=https://h": "not a URL", "a=h:0": "a port is", "a=h:65500": "a port is",
+		"": "NAME=HOST is missing", "a": "write NAME=HOST", "a=": "write NAME=HOST", "../a=h": "a name must have",
+		"operator=h": "operator's folder", "a=https://h": "not a URL", "a=h:0": "a port must be",
+		"a=h:65500": "a port must be",
 		"a=0.0.0.0": "cannot connect", "a=fe80::1%eth0": "cannot connect", "a=10.0.0.256": "neither",
 		"a=*.h": "neither", "a=:8200": "neither", "a=h a=i": "two nodes", "a=h b=H": "same port",
 		"a=h b=h:8300": "same port", "a=localhost b=127.0.0.1": "same port", "a=h b=::1": "loopback",

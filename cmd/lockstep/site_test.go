@@ -45,7 +45,7 @@ func TestSiteCommands(t *testing.T) {
 	}{
 		"the votes still move after the leader has": {listing(twoSites("b", true), twoSites("b", false)),
 			"switchover b", 0, "node-0 leads.\nVotes: 0 at site a, 1 at site b; node-1 leads.\nSite b has the votes"},
-		"too slow":      {&node{}, "switchover b --within 1ms", 1, "goes on without this command"},
+		"too slow":      {&node{}, "switchover b --within 1ms", 1, "continues in the background"},
 		"may not watch": {refuse(kms.OpListSites, kms.CodeAccessDenied), "switchover b", 1, "the switch has begun"},
 		"swapped":       {&node{}, "bound 3d b", 2, "from 1s to 7d"},
 		"no sites":      {listing(&kms.SitesAnswer{}), "status", 0, "No node has a site."},

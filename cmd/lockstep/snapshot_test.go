@@ -54,7 +54,8 @@ func TestSnapshotSave(t *testing.T) {
 			t.Errorf("%s: %d %s", verb, code, out)
 		}
 	}
-	if code, _, problem := lockstep(t, env, "", "operator", "snapshot", "save", file); code != 1 || !strings.Contains(problem, "no backup is replaced") {
+	if code, _, problem := lockstep(t, env, "", "operator", "snapshot", "save", file); code != 1 ||
+		!strings.Contains(problem, "backups are never overwritten") {
 		t.Errorf("%d %s", code, problem)
 	}
 }
@@ -157,7 +158,8 @@ func TestNewestSnapshot(t *testing.T) {
 			t.Errorf("%s: %d %s", at, code, problem)
 		}
 	}
-	if code, _, problem := lockstep(t, env, "", "operator", "snapshot", "verify", t.TempDir()); code != 1 || !strings.Contains(problem, "no backup that a node made") {
+	if code, _, problem := lockstep(t, env, "", "operator", "snapshot", "verify", t.TempDir()); code != 1 ||
+		!strings.Contains(problem, "no scheduled backup") {
 		t.Errorf("%d %s", code, problem)
 	}
 }

@@ -77,7 +77,7 @@ func TestDryRun(t *testing.T) {
 	env := serve(t, n)
 	for _, line := range []string{"encrypt k --dry-run", "decrypt c2ln --dry-run", "sign k --algorithm ECDSA_SHA_256 --raw --dry-run", "grant revoke k g --dry-run"} {
 		code, stdout, stderr := lockstep(t, env, "x", strings.Fields(line)...)
-		if code != 0 || stdout != "It would succeed; nothing was done.\n" || stderr != "" {
+		if code != 0 || stdout != "The request would succeed; nothing was done.\n" || stderr != "" {
 			t.Errorf("%s: %d %q %q", line, code, stdout, stderr)
 		}
 		code, stdout, _ = lockstep(t, env, "x", append(strings.Fields(line), "-o", "json")...)

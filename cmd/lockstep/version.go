@@ -49,7 +49,7 @@ func newVersionCommand() *cobra.Command {
 			case "table":
 				return printBuild(out, b)
 			default:
-				return cli.UsageErrorf("--output is table or json, not %q", output)
+				return cli.UsageErrorf("--output must be table or json, not %q", output)
 			}
 		},
 	}

@@ -37,5 +37,5 @@ func TestVolumeRotateNamesBothKeys(t *testing.T) {
 	}
 	r.ok(bind + "alias/db; lockstep key disable alias/db; lockstep key create --alias alias/next;" + bind +
 		"alias/next")
-	r.fails("lockstep volume rotate disk", arn("alias/db"), arn("alias/next"), "removes the other's key slot")
+	r.fails("lockstep volume rotate disk", arn("alias/db"), arn("alias/next"), "other key's slot is then removed")
 }

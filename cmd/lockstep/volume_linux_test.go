@@ -43,6 +43,13 @@ func (r *volumeRig) runDocBlock(text string) {
 	r.t.Fatalf("the page has no commands with %q: %v", text, err)
 }
 
+func TestWhoCanListsTheVolumeHost(t *testing.T) {
+	r := newVolumeRig(t)
+	r.ok("lockstep who-can db decrypt", "user/db-host", "conditional [1]", "lockstep:purpose", "volume")
+	r.ok("lockstep access show db-host", "alias/db", "conditional", "access key")
+	r.ok("lockstep key disallow db --user db-host 2>&1", "user/db-host may still decrypt")
+}
+
 // intercepted returns a rotation command in which script runs before each call of cryptsetup. In script, $real is the
 // real cryptsetup and $PPID is lockstep.
 func (r *volumeRig) intercepted(script string) string {
@@ -129,7 +136,7 @@ func TestVolumeRotationBesideAKeyringToken(t *testing.T) {
 	if out, err := r.try("keyctl session - true"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("no kernel keyring: ", out)
 	}
-	r.ok("keyctl session - bash -e beside", "rotated", "key slot 1 holds no data key")
+	r.ok("keyctl session - bash -e beside", "rotated", "key slot 1 holds no Lockstep data key")
 	r.ok(volumeRecovers+";"+volumeOpens+";"+volumeCounts, "slots=2 tokens=2.")
 }
 

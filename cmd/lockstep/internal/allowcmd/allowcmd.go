@@ -15,14 +15,19 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-const takesBack = `Takes back what 'allow' gave: all of it, or the rights of --to. It fails if it finds that another
-policy or a grant still allows the same. It does not find those with a condition.`
+const takesBack = `Removes the permissions that 'allow' gave: all of them, or those named by --to.
+
+The command then checks what access remains. It fails if another policy or a
+grant still allows the same operations. It warns about access that depends on a
+condition or on assuming a role, and about members of a group who keep their
+access.`
 
 // Key returns the command that allows the use of a key.
 func Key(a *cli.App) *cobra.Command {
-	return build(a, allow.Key, &cobra.Command{Use: "allow KEY", Short: "Let a user or role use a key",
-		Long: `Lets a user or role describe a key and do its cryptography, by an inline policy. The right stays
-with the key if its alias is moved. --to adds only some rights to those that were allowed before:
+	return build(a, allow.Key, &cobra.Command{Use: "allow KEY", Short: "Let a user, group or role use a key",
+		Long: `Lets an identity describe a key and use it for cryptographic operations, through
+an inline policy. The permission stays with the key if its alias is moved.
+Existing permissions are kept. Use --to to add only some of these operations:
 
 - encrypt, which includes data keys, and decrypt
 - sign and verify
@@ -35,45 +40,54 @@ with the key if its alias is moved. --to adds only some rights to those that wer
 
 // NotKey returns the opposite of Key.
 func NotKey(a *cli.App) *cobra.Command {
-	return build(a, allow.Key, cli.Grave(&cobra.Command{Use: "disallow KEY", Short: "Take the use of a key back",
+	return build(a, allow.Key, cli.Grave(&cobra.Command{Use: "disallow KEY", Short: "Remove access to a key",
 		Long: takesBack + "\n\n" + cli.KeyHelp, Example: "  lockstep key disallow orders --user shop"}))
 }
 
-// Folder returns the command that allows the use of a folder of secrets.
-func Folder(a *cli.App) *cobra.Command {
-	return build(a, allow.Folder, &cobra.Command{Use: "allow FOLDER/", Short: "Let a user or role read a folder",
-		Long: `Lets a user or role read and list the secrets below a folder, in every region, by an inline policy. That
-includes the use of their keys, for these secrets only. With --to write, it may add versions, but not delete them.`,
+// Secrets returns the command that allows the use of a secret or folder.
+func Secrets(a *cli.App) *cobra.Command {
+	return build(a, allow.Secrets, &cobra.Command{Use: "allow NAME",
+		Short: "Let a user, group or role read a secret or folder",
+		Long: `Lets an identity read a secret, in every region, through an inline policy. If
+NAME ends with a slash, the identity can read and list all secrets below that
+folder. The identity can also use the keys that encrypt these secrets, but only
+for these secrets. With --to write, the identity can add versions, but not
+delete them.`,
 		Example: `  lockstep secret allow kv/shop/ --user shop
+  lockstep secret allow kv/shop/db --group support
   lockstep secret allow kv/shop/ --role deploy --to read,write`})
 }
 
-// NotFolder returns the opposite of Folder.
-func NotFolder(a *cli.App) *cobra.Command {
-	return build(a, allow.Folder, cli.Grave(&cobra.Command{Use: "disallow FOLDER/", Long: takesBack,
-		Short: "Take the use of a folder back", Example: "  lockstep secret disallow kv/shop/ --user shop --to write"}))
+// NotSecrets returns the opposite of Secrets.
+func NotSecrets(a *cli.App) *cobra.Command {
+	return build(a, allow.Secrets, cli.Grave(&cobra.Command{Use: "disallow NAME", Long: takesBack,
+		Short:   "Remove access to a secret or folder",
+		Example: "  lockstep secret disallow kv/shop/ --user shop --to write"}))
 }
 
 func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error), cmd *cobra.Command) *cobra.Command {
 	c := allow.Change{Remove: cmd.Name() == "disallow"}
 	// These are lists, so that a second name is refused and does not replace the first.
 	users := cmd.Flags().StringArray("user", nil, "`NAME` of the user")
+	groups := cmd.Flags().StringArray("group", nil, "`NAME` of the group")
 	roles := cmd.Flags().StringArray("role", nil, "`NAME` of the role")
-	cmd.Flags().StringSliceVar(&c.Rights, "to", nil, "only these `rights`, separated by commas")
+	cmd.Flags().StringSliceVar(&c.Rights, "to", nil, "comma-separated `permissions` to add or remove")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 {
-			return errors.New("there is an argument too many: name the identity with --user or --role")
+			return errors.New("too many arguments: name the identity with --user, --group or --role")
 		}
 		return cli.Exactly(strings.Fields(cmd.Use)[1])(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		who := slices.Concat(*users, *roles)
+		who := slices.Concat(*users, *groups, *roles)
 		if len(who) != 1 {
-			return cli.UsageErrorf("name one identity, with --user NAME or --role NAME")
+			return cli.UsageErrorf("name one identity, with --user NAME, --group NAME or --role NAME")
 		}
 		c.Name = who[0]
 		if c.Noun = "user"; len(*roles) > 0 {
 			c.Noun = "role"
+		} else if len(*groups) > 0 {
+			c.Noun = "group"
 		}
 		opts, meta, err := a.WriteOptions()
 		if err != nil {
@@ -85,14 +99,21 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 		}
 		result, err := c.Apply(r)
 		if err != nil {
+			a.SayAwaited(meta) // The permission may have been removed all the same.
 			return err
 		}
 		if !result.Changed && cmd.Flag("wait").Value.String() == "all" {
-			return errors.New("there was nothing to take back, so no node was awaited: an earlier change holds " +
-				"everywhere once revocation_bound, and the bound of each site, has passed")
+			return errors.New("there was nothing to remove, so the command did not wait for any node. An earlier " +
+				"change applies everywhere once revocation_bound and each site's lease duration have " +
+				"passed. " + result.Warning)
 		}
-		if result.Warning != "" && !a.WantsJSON() {
-			a.Remark(result.Warning)
+		if !a.WantsJSON() {
+			for _, warning := range result.Warnings {
+				a.Remark("Warning: " + warning)
+			}
+			if len(result.NotChecked) > 0 {
+				a.Remark("Not checked: " + strings.Join(result.NotChecked, "; ") + ".")
+			}
 		}
 		return a.PrintChanged(result, meta, func(w io.Writer) {
 			rights := cmp.Or(cli.JoinWords(result.Rights), "nothing by 'allow'")
@@ -103,5 +124,6 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 		})
 	}
 	return cli.Calls(a.WriteFlags(cmd), "GetUserPolicy", "PutUserPolicy", "DeleteUserPolicy", "GetRolePolicy",
-		"PutRolePolicy", "DeleteRolePolicy", "SimulatePrincipalPolicy")
+		"PutRolePolicy", "DeleteRolePolicy", "GetGroupPolicy", "PutGroupPolicy", "DeleteGroupPolicy",
+		"SimulatePrincipalPolicy")
 }

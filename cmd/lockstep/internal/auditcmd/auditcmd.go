@@ -20,7 +20,9 @@ type commands struct {
 // Command returns the "audit" command with its subcommands.
 func Command(a *cli.App) *cobra.Command {
 	c := commands{a, time.Now}
-	return a.ClientFlags(cli.Group("audit", "Read and verify the audit trail",
-		"Every call and every event of the cluster leaves a record in the audit trail of the node that served it. The records of a node\nform a hash chain, whose head the node signs every minute and leaves in the cluster's replicated state.",
+	return a.ClientFlags(cli.Group("audit", "Read and verify the audit log",
+		"Each node records the requests that it serves, and cluster events, in its audit log. The records form a "+
+			"hash chain.\nEvery minute, the node signs the head of the chain and stores it in the cluster's "+
+			"replicated state.",
 		c.search(), c.tail(), c.show(), c.report(), c.checkpoint(), c.verify()))
 }

@@ -84,27 +84,31 @@ type filters struct {
 	resource     *kms.AuditResource // what the resource's name stands for; nil until a node has said so
 }
 
-const resourceHelp = `A resource is a key, a secret (kv/shop/db), a folder with everything below it (kv/shop/), or a
-KMIP object (ID or SCOPE/NAME), even a deleted one. You can omit the mount kv/ and a folder's trailing slash. A name
-that is also an alias means the key: name the secret by its ARN, arn:aws:kv:REGION:ACCOUNT:secret/NAME.`
+const resourceHelp = `A resource is a key, a secret (kv/shop/db), a folder with everything below it
+(kv/shop/), or a KMIP object (ID or SCOPE/NAME), even a deleted one. You can
+omit the mount kv/ and a folder's trailing slash. If a secret and a key alias
+have the same name, the key is selected. To select the secret, use its ARN,
+arn:aws:kv:REGION:ACCOUNT:secret/NAME.`
 
 // timeHelp describes the accepted time formats.
-const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, from its beginning in UTC), or how long ago (90s, 1h, 30d)."
+const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, meaning 00:00 UTC), or a duration " +
+	"before now (90s, 1h, 30d)."
 
 // addFlags adds the filter flags to cmd.
 func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
-	flags.StringVar(&q.Principal, "principal", "", "who called: a user, role or person, by name, ARN or access key id")
-	cli.KeyVar(cmd, &q.KeyID, "key", "the key (id, ARN or alias), key store or KMIP object that the call was about")
+	flags.StringVar(&q.Principal, "principal", "",
+		"the caller, or who started its session: a user, role or person, by name, ARN or access key ID")
+	cli.KeyVar(cmd, &q.KeyID, "key", "the key (ID, ARN or alias), key store or KMIP object that the call accessed")
 	flags.StringVar(&q.Resource, "resource", "", "the key, secret, folder or KMIP object, by name or ARN")
 	cmd.MarkFlagsMutuallyExclusive("key", "resource")
 	flags.StringVar(&q.EventName, "event", "", "name of the operation or event, such as Decrypt")
 	flags.StringVar(&q.SourceIPAddress, "source", "", "address that the call came from")
-	flags.StringVar(&q.ErrorCode, "error", "", "code of the refusal, such as access_denied")
-	flags.StringVar(&q.RequestID, "request-id", "", "id of the request")
-	flags.StringVar(&q.EventID, "event-id", "", "id of the record")
+	flags.StringVar(&q.ErrorCode, "error", "", "error code, such as access_denied")
+	flags.StringVar(&q.RequestID, "request-id", "", "request ID")
+	flags.StringVar(&q.EventID, "event-id", "", "event ID of the record")
 	flags.StringVar(&q.AccountID, "account", "", "account of the caller or of the key")
-	flags.BoolVar(&f.readOnly, "read-only", false, "only what reads; with =false only what changes")
+	flags.BoolVar(&f.readOnly, "read-only", false, "show only reads; with =false, show only writes")
 	cli.Verbatim(cmd, "principal", "key") // The trail also knows names that were deleted.
 	var events []string
 	for _, o := range names.Operations {
@@ -116,8 +120,8 @@ func (f *filters) addFlags(cmd *cobra.Command) {
 
 // addTimeFlags adds the flags for a time range to cmd.
 func (f *filters) addTimeFlags(cmd *cobra.Command, since string) {
-	cmd.Flags().StringVar(&f.since, "since", since, "not before TIME")
-	cmd.Flags().StringVar(&f.until, "until", "", "not after TIME")
+	cmd.Flags().StringVar(&f.since, "since", since, "show records at or after TIME")
+	cmd.Flags().StringVar(&f.until, "until", "", "show records at or before TIME")
 }
 
 // completeRequest completes f.request from the parsed flags.
@@ -140,7 +144,7 @@ func (c commands) resolve(cmd *cobra.Command, f *filters) error {
 		return err
 	}
 	if cli.HasShare(f.request.Resource) { // The name would be written to the audit log.
-		return cli.UsageErrorf("that is a key share, not the name of a resource")
+		return cli.UsageErrorf("the argument is a key share, not the name of a resource")
 	}
 	since, _ := time.Parse(time.RFC3339, f.request.StartTime)
 	if since.After(f.now()) || f.since != "" && f.since == f.until {
@@ -150,6 +154,9 @@ func (c commands) resolve(cmd *cobra.Command, f *filters) error {
 	var err error
 	if f.resource, err = r.AuditResource(&f.request); err != nil {
 		return err
+	}
+	if warning := r.Namesakes(f.request.Principal); warning != "" {
+		c.Say("Warning: " + warning)
 	}
 	err = r.Trail(&f.request)
 	if errors.As(err, &names.UnknownCallerError{}) {
@@ -199,8 +206,8 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 			ago, err = time.ParseDuration(text)
 		}
 		if err != nil || ago < 0 {
-			return "", cli.UsageErrorf("--%s is a time (2026-11-26T20:53:13Z), a date (2026-11-26) or how long ago "+
-				"(90s, 1h, 30d), not %q", flag, text)
+			return "", cli.UsageErrorf("--%s must be a time (2026-11-26T20:53:13Z), a date (2026-11-26) or a "+
+				"duration before now (90s, 1h, 30d), not %q", flag, text)
 		}
 		t = now.Add(-ago)
 	}
@@ -230,7 +237,8 @@ func eachPage(ctx context.Context, c *client.Client, q kms.LookupEventsRequest, 
 // warnSilentNodes warns on w that records may be missing, if any nodes did not respond.
 func warnSilentNodes(w io.Writer, silent int) {
 	if silent > 0 {
-		fmt.Fprintf(w, "lockstep: %d of the nodes did not answer or cannot read all of their audit files: records of theirs are not among these\n", silent)
+		fmt.Fprintf(w, "lockstep: %d of the nodes did not respond or cannot read all of their audit files: their "+
+			"records are missing from the results\n", silent)
 	}
 }
 

@@ -74,7 +74,7 @@ func (l *listing) add(path string) error {
 	if err := l.addDir(path); err != nil || len(l.paths) > before {
 		return err
 	}
-	return fmt.Errorf("%s contains no *.jsonl files: name the audit files themselves", path)
+	return fmt.Errorf("%s contains no *.jsonl files: specify the audit files by name", path)
 }
 
 func (l *listing) addDir(dir string) error {
@@ -186,7 +186,8 @@ func (in *inputs) verify(o verify.Options) (*verify.Report, error) {
 		skipped = append(skipped[:shown], fmt.Sprintf("and %d more", more))
 	}
 	if len(skipped) > 0 {
-		remarks = append(remarks, "not read (name any that contain audit records): "+strings.Join(skipped, ", "))
+		remarks = append(remarks, "not read (if any contain audit records, pass them as "+
+			"arguments): "+strings.Join(skipped, ", "))
 	}
 	r.Remarks = append(r.Remarks, remarks...)
 	return r, nil

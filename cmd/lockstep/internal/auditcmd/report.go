@@ -76,9 +76,9 @@ func (c commands) report() *cobra.Command {
 		Long: `Lists the callers of a resource, with their numbers of calls and refusals, first and last call, and
 source addresses. VALUE READS counts the calls that returned the value of a secret or KMIP object.
 
-The report reads the audit logs of all nodes, by default for the last 30 days. It ends with the period that it covers,
-and names any part of it for which records are missing. The exit status is 0 either way: check "complete" in JSON.
-If the report of a key goes to a pipe or a file, that summary goes to standard error.
+The report reads the audit logs of all nodes, by default for the last 30 days. A closing summary shows the period
+covered and any gaps in the records. The exit status is 0 even with gaps: check "complete" in JSON. If the resource
+is a key and you redirect the output, the summary goes to standard error.
 
 ` + resourceHelp + "\n\n" + timeHelp,
 		Example: "  lockstep audit report kv/shop/db\n  lockstep audit report kv/shop/ --since 90d\n" +

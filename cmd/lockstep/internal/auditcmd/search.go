@@ -22,12 +22,15 @@ func (c commands) search() *cobra.Command {
 	var limit int
 	var all bool
 	cmd := &cobra.Command{
-		Use: "search", Short: "Find records of the audit trail of all nodes, newest first", Args: cobra.NoArgs,
-		Long: `Find records in the audit trails of all nodes, newest first. A record must fit every flag that is given.
+		Use: "search", Short: "Search the audit logs of all nodes, newest first", Args: cobra.NoArgs,
+		Long: `Find records in the audit logs of all nodes, newest first. A record must match
+all specified filters.
 
-You see the calls of your own account. Of calls by other accounts on your keys you see that they happened, but nothing of the other account. Identities of the
-operator account that may lockstep:ReadAudit see the records of all accounts, and of calls without an identity.
-The table shows the trail's own signatures only with --event AuditHead.
+You see the calls of your own account. You also see calls by other accounts on
+your keys, without details of those accounts. Identities of the operator account
+with the lockstep:ReadAudit permission see the records of all accounts, and of
+calls without an identity. The table shows signature records only with --event
+AuditHead.
 
 The result outcome_unknown means that a change may or may not have been applied.
 
@@ -36,7 +39,7 @@ The result outcome_unknown means that a change may or may not have been applied.
 			"access_denied --since 2026-11-26 --all\n  lockstep audit search --principal shop --event Decrypt -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
-				return cli.UsageErrorf("--limit is at least 1")
+				return cli.UsageErrorf("--limit must be at least 1")
 			}
 			if err := c.resolve(cmd, f); err != nil {
 				return err
@@ -77,8 +80,8 @@ The result outcome_unknown means that a change may or may not have been applied.
 	}
 	f.addFlags(cmd)
 	f.addTimeFlags(cmd, "")
-	cmd.Flags().IntVar(&limit, "limit", 50, "show at most this many")
-	cmd.Flags().BoolVar(&all, "all", false, "show all that there are")
+	cmd.Flags().IntVar(&limit, "limit", 50, "maximum number of records to show")
+	cmd.Flags().BoolVar(&all, "all", false, "show all matching records")
 	cmd.MarkFlagsMutuallyExclusive("limit", "all")
 	return cli.Calls(cmd, "LookupEvents")
 }

@@ -12,8 +12,9 @@ import (
 func (c commands) show() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show ID", Short: "Show the records of one event or request", Args: cli.Exactly("ID"),
-		Long: `Show the record of the event id ID, or else those of the request id ID, whole, as JSON. The request id of a call is in the
-answer (X-Request-Id), in the message of a refusal and in the nodes' logs.`,
+		Long: `Show the complete records for an event ID or a request ID, as JSON. The request
+ID appears in the response (X-Request-Id), in error messages and in the nodes'
+logs.`,
 		Example: "  lockstep audit show 78a89e65-19ac-8d97-8000-000000000005",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := c.Connect()
@@ -45,7 +46,7 @@ answer (X-Request-Id), in the message of a refusal and in the nodes' logs.`,
 				return nil
 			}
 			warnSilentNodes(c.Err, most)
-			return fmt.Errorf("there is no record of %s that you may see", kms.Printable(args[0]))
+			return fmt.Errorf("there is no record of %s that you have permission to see", kms.Printable(args[0]))
 		},
 	}
 	return cli.Calls(cmd, "LookupEvents")

@@ -24,15 +24,16 @@ func (c commands) tail() *cobra.Command {
 	var interval time.Duration
 	cmd := &cobra.Command{
 		Use: "tail", Short: "Show the newest audit records and follow new ones", Args: cobra.NoArgs,
-		Long: `Show the newest records of the audit trail of all nodes, newest last, and then each new one, until it is interrupted. When a node does
-not answer, another one is asked; what a node recorded while it could not be asked is shown once it can.
-With -o json each record is one line.
+		Long: `Show the newest audit records of all nodes, newest last, and then follow new
+records until interrupted. If a node does not respond, the command uses another
+node. The records of an unreachable node are shown when it becomes reachable
+again. With -o json each record is one line.
 
 ` + resourceHelp,
 		Example: "  lockstep audit tail\n  lockstep audit tail --error access_denied --lines 0\n  lockstep audit tail --key alias/payments -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lines < 0 || lines > pageSize || interval < 100*time.Millisecond {
-				return cli.UsageErrorf("--lines is 0 to %d, --interval at least 100ms", pageSize)
+				return cli.UsageErrorf("--lines must be 0 to %d, and --interval at least 100ms", pageSize)
 			}
 			if err := c.resolve(cmd, f); err != nil {
 				return err
@@ -111,7 +112,7 @@ func (t *tailer) run(ctx context.Context, lines int, interval time.Duration) err
 			return err
 		case !t.lastPollFailed:
 			t.lastPollFailed = true
-			fmt.Fprintf(t.Err, "lockstep: no node answers, still trying: %v\n", err)
+			fmt.Fprintf(t.Err, "lockstep: no node is responding, still trying: %v\n", err)
 		}
 	}
 }

@@ -32,12 +32,12 @@ inserted or reordered.
 
 FILE is a file, a pattern, or a directory, such as an archive with a subdirectory for each node.
 Files can be compressed, in any order, and from
-several nodes. They are treated as the nodes' own files (audit.file) or archived copies of them. To verify the copy
-of another sink, such as a syslog collector, name it with --sink.
+several nodes. By default, they must be the nodes' own files (audit.file) or archived copies. If another sink wrote
+the files, such as a syslog collector, name that sink with --sink.
 
-The log is complete if every record up to the checkpoint is present and signed. It is intact but incomplete if it
-accounts for all missing records, for example by a sink outage or retention. Without --checkpoint, truncation is
-not detected.
+The log is complete if every record up to the checkpoint is present and signed. It is intact but incomplete if
+records are missing, but the log explains every gap, for example by a sink outage or retention. Without
+--checkpoint, truncation is not detected.
 
 Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.`,
 		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/lockstep/kms1
@@ -127,8 +127,8 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 		fmt.Fprintln(w, "remark:", remark)
 	}
 	if len(hints) > 0 {
-		fmt.Fprintln(w, "The gaps lie within outages of the following sink. Use this flag only if the files are that "+
-			"sink's copy; in any other copy, the records were removed.")
+		fmt.Fprintln(w, "The gaps lie within outages of the following sink. Add the flag below only if that sink "+
+			"wrote the files. In any other copy, a gap means that records were removed.")
 		for _, sink := range slices.Compact(slices.Sorted(slices.Values(hints))) {
 			fmt.Fprintln(w, "  --sink", cli.Cell(text.ShellQuoted(sink)))
 		}

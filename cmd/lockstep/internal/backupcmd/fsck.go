@@ -34,12 +34,12 @@ func Fsck(app *cli.App) *cobra.Command {
 	var compare string
 	cmd := &cobra.Command{
 		Use: "fsck DIR", Short: "Check the data directory of a stopped node", Args: cli.Exactly("DIR"),
-		Long: `Checks a node's data directory without changing it: the checksum of every log entry, that this release
-knows every command, and every snapshot down to the digest of its state. The node must be stopped.
-It needs no shares: what it reads is ciphertext.
+		Long: `Checks a node's data directory without changing it. It verifies each log entry's checksum and
+each snapshot's state digest, and that this release supports every logged command. The node must be stopped. No
+key shares are needed, because nothing is decrypted.
 
---compare shows in which records another data directory differs, for instance that of a node that is
-quarantined: what only one has, and which has the newer ones.`,
+--compare compares the records with those in another data directory, such as that of a quarantined node. It
+shows which records exist in only one directory, and which directory has newer versions.`,
 		Example: `  lockstep operator fsck /var/lib/lockstep/data
   lockstep operator fsck /var/lib/lockstep/data.kept --compare /var/lib/lockstep/data`,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -69,7 +69,7 @@ quarantined: what only one has, and which has the newer ones.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&compare, "compare", "", "another data directory, also of a stopped node")
+	cmd.Flags().StringVar(&compare, "compare", "", "data directory of another stopped node")
 	return cmd
 }
 

@@ -28,25 +28,26 @@ func (a commands) snapshotMerge() *cobra.Command {
 	var r ceremony.MergeSnapshotRequest
 	g := &keyshares.Collector{App: a.App, Yes: &r.Yes}
 	cmd := &cobra.Command{
-		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
+		Use: "merge FILE [SHARE...]", Short: "Add missing keys and secrets from a backup",
 		Args: cli.AtLeast("FILE"),
 		Long: `Adds the keys, key versions, secret versions and KMIP objects that FILE has and
 the cluster lacks. Nothing is destroyed, so it is safe to run again.
-FILE is a backup of this cluster, the state that a restore saved, or the data
+FILE is a backup of this cluster, the state saved before a restore, or the data
 directory of a stopped node.
 
-It reads a threshold of the key shares that open FILE, from hidden prompts or
-standard input, lists what it would add, and asks.
+It reads a threshold of the key shares that open FILE, from hidden prompts or standard input, lists what it
+would add, and asks for confirmation.
 
-A key that comes back is Disabled: review its policy, then enable it. A key or
-secret that was destroyed on purpose comes back only if you name it. The
-command fails if it leaves a part of a named key or secret in the backup.
+A recovered key is Disabled: review its policy, then enable it. A key or secret that was destroyed on purpose is
+recovered only if you name it. The command fails if any part of a key or secret that you named cannot be merged.
 
-It also lists the revocations and other changes that the cluster lacks. If FILE
-is of a node that a failover or recovery left behind, --repeat-revocations merges
-it as a rejoin does: it repeats revocations reversibly, brings keys back in their
-state, applies safe changes and records the rest as open items. Without that
-flag, the node counts as merged only if no change is missing.`,
+The command also lists revocations and other changes that the cluster lacks.
+
+Use --repeat-revocations if FILE comes from a node that was left behind (did not take part in a failover or
+recovery). The merge then also applies that node's revocations, in a way that you can undo. It recovers keys in
+their original state instead of Disabled, and applies safe changes. Other changes are recorded for review
+('lockstep operator open-item'). Without this flag, 'lockstep doctor' keeps reporting the node as unmerged if any of
+its changes are missing.`,
 		Example: `  lockstep operator snapshot merge yesterday.backup --dry-run
   lockstep operator snapshot merge yesterday.backup --key alias/payroll
   lockstep operator snapshot merge /var/lib/lockstep.old --yes < shares.txt`,
@@ -82,11 +83,11 @@ flag, the node counts as merged only if no change is missing.`,
 	addWaitTimeout(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&r.Keys, "key", nil,
-		"merge only this `KEY` (id, ARN or alias) and the secrets under it; repeatable")
+		"merge only this `KEY` (ID, ARN or alias) and the secrets under it; repeatable")
 	f.StringArrayVar(&r.Secrets, "secret", nil,
-		"merge only the secret of this `NAME` or ARN, or the KMIP object of this id; repeatable")
+		"merge only the secret with this `NAME` or ARN, or the KMIP object with this ID; repeatable")
 	f.BoolVar(&r.RepeatRevocations, "repeat-revocations", false,
-		"also revoke what was revoked on a node that was left behind")
+		"also reapply the revocations of a node that was left behind")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
 	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
@@ -162,8 +163,9 @@ func (a commands) merge(cmd *cobra.Command, c *client.Client, f *archive.File, r
 		} else if err == nil && !r.RepeatRevocations {
 			advice = "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n"
 			if r.Unsigned && len(slices.DeleteFunc(slices.Clone(answer.Open), isRecorded)) > 0 {
-				advice += "Changes are still missing. If this node was left behind, its reminder stays.\n" +
-					"To apply or record them, run this command again with --repeat-revocations.\n"
+				advice += "Changes are still missing. If this data is from a node that was left behind,\n'lockstep " +
+					"doctor' keeps reporting that node. To apply or record the changes,\nrun this command " +
+					"again with --repeat-revocations.\n"
 			}
 		}
 		if err != nil || answer.Merged || r.DryRun {
@@ -178,8 +180,8 @@ func (a commands) merge(cmd *cobra.Command, c *client.Client, f *archive.File, r
 		r.DryRun = true // A dry run makes the cluster discard the uploaded backup.
 		_, dropped := c.MergeSnapshot(ctx, r, wait...)
 		if err == nil {
-			err = fmt.Errorf("nothing was changed: the merge would add this (%s); "+
-				"--dry-run lists it, --yes agrees to it",
+			err = fmt.Errorf("nothing was changed: the merge would add items (%s); use --dry-run to preview or "+
+				"--yes to confirm",
 				summarizeDifferences(slices.Concat(answer.Added, withoutUndo(answer.Repeated)),
 					answer.OthersAdded+answer.OthersRepeated))
 		}
@@ -199,7 +201,8 @@ func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSn
 		}
 	}
 	if answer.Merged && answer.OthersLeft > 0 && len(r.Keys)+len(r.Secrets) > 0 {
-		return errors.New("the merge may be incomplete, so keep the backup: name fewer objects to see what is left")
+		return errors.New("the merge may be incomplete, so keep the backup: specify fewer keys and secrets to see " +
+			"which were not merged")
 	}
 	return nil
 }
@@ -208,6 +211,9 @@ func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSn
 func PrintMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {
 	ListDifferences(w, added, answer.Added, answer.OthersAdded)
 	ListDifferences(w, "LEFT IN THE BACKUP", answer.Left, answer.OthersLeft)
+	if len(answer.Repeated)+len(answer.Missing)+len(answer.Open) > 0 {
+		fmt.Fprint(w, "\nBelow, \"there\" is the source of the merge, and \"here\" is this cluster.\n")
+	}
 	repeated := "REVOKED THERE, WOULD BE REPEATED HERE"
 	if answer.Merged {
 		repeated = "REVOKED THERE, AND NOW HERE"
@@ -225,7 +231,7 @@ func listRevocations(w io.Writer, heading string, all []ceremony.Difference, oth
 		printChange(w, d)
 	}
 	if others > 0 {
-		fmt.Fprintf(w, "  and %d more; the audit trail gets a RepeatRevocation event for each\n", others)
+		fmt.Fprintf(w, "  and %d more; the audit log gets a RepeatRevocation event for each\n", others)
 	}
 }
 
@@ -269,7 +275,7 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer, advice 
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "RESULT", result)
 	if answer.Unreadable > 0 {
-		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable, "record")+" of the backup cannot be opened")
+		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable, "record")+" in the backup cannot be opened")
 	}
 	PrintMergeDifferences(w, answer, added)
 	fmt.Fprint(w, advice)
@@ -277,7 +283,6 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer, advice 
 		return d.What == "key" && (strings.HasSuffix(d.How, "Disabled") || strings.Contains(d.How, "deleted version"))
 	}
 	if answer.Merged && slices.ContainsFunc(answer.Added, isDisabled) {
-		fmt.Fprint(w, "\nA key that came back is disabled. Review its policy, then enable it:\n"+
-			"  lockstep key enable KEY\n")
+		fmt.Fprint(w, "\nA recovered key is disabled. Review its policy, then enable it:\n  lockstep key enable KEY\n")
 	}
 }

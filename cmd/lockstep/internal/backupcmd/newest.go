@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-var errNoScheduledBackup = errors.New("has no backup that a node made by schedule")
+var errNoScheduledBackup = errors.New("has no scheduled backup")
 
 // maxBackupsCompared limits the search of backupSeries.newest. The search starts at the result of lastByDate, and opens
 // at most this many backups in each direction.
@@ -106,19 +106,19 @@ func newestBackupIn(ctx context.Context, p store.Store, at string, now time.Time
 		}
 	}
 	if len(rivals) > 1 {
-		whose := "several histories of one cluster that ran at the same time, as after a rehearsal"
+		whose := "several copies of one cluster that ran at the same time (for example, after a test restore)"
 		if all[0][0].Cluster != all[len(all)-1][0].Cluster {
 			whose = "several clusters"
 		}
-		return n, nil, fmt.Errorf("%s has backups of %s: name the one you mean. The newest of each: %s",
+		return n, nil, fmt.Errorf("%s has backups of %s: name the backup to use. The newest of each: %s",
 			at, whose, strings.Join(rivals, ", "))
 	}
 	if latest[0] != n {
-		notes = append(notes, "Passed over, because it has a later date but no later state:\n  "+latest[0].String())
+		notes = append(notes, "Skipped because it has a later date but no newer data:\n  "+latest[0].String())
 	}
 	if len(all) > 1 {
 		before := all[1].lastByDate(now)
-		notes = append(notes, "Passed over, because it is from before a restore or recovery:\n  "+before.String())
+		notes = append(notes, "Skipped because it is from before a restore or recovery:\n  "+before.String())
 	}
 	return n, notes, nil
 }

@@ -49,7 +49,7 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	n, err := s.file.Write(p)
 	if err != nil {
-		err = fmt.Errorf("a backup in a pipe needs room in the temporary directory (TMPDIR): %w", err)
+		err = fmt.Errorf("piping a backup needs free space in the temporary directory (TMPDIR): %w", err)
 	}
 	return n, err
 }
@@ -135,8 +135,8 @@ func (a commands) readStandardInput() (store.Content, error) {
 type consumedStdin struct{}
 
 func (consumedStdin) Read([]byte) (int, error) {
-	return 0, cli.UsageErrorf("standard input carries the backup, and there is no terminal to ask at: " +
-		"give the shares as arguments, or the backup as <(COMMAND)")
+	return 0, cli.UsageErrorf("standard input carries the backup, and there is no terminal for prompts: pass the " +
+		"shares as arguments, or pass the backup as <(COMMAND)")
 }
 
 // isStandardOutput reports whether path is "-" or another name for standard output. A regular file that already has
@@ -151,7 +151,7 @@ func (a commands) openPipe(path string) (w io.Writer, done func() error, err err
 	if a.isStandardOutput(path) {
 		if isTerminal(a.Out) {
 			return nil, nil, cli.UsageErrorf(
-				"a backup is not written to a terminal: name a file, or redirect the output")
+				"a backup cannot be written to a terminal: name a file, or redirect the output")
 		}
 		return a.Out, func() error { return nil }, nil
 	}

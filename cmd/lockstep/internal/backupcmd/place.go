@@ -63,7 +63,7 @@ func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content,
 	case err != nil && isPreviousState(at):
 		c, err = a.fetchPreviousState(ctx, at)
 	case errors.Is(err, fs.ErrNotExist) && filepath.Base(at) == previousDirName:
-		err = fmt.Errorf("%w: name the file, which 'lockstep operator destruction status' lists", err)
+		err = fmt.Errorf("%w: specify a file listed by 'lockstep operator destruction status'", err)
 	case err != nil:
 	case info.IsDir():
 		return a.openNewest(ctx, at)
@@ -147,7 +147,7 @@ func (a commands) saveBackup(ctx context.Context, c *client.Client, to string) (
 		return nil, err
 	}
 	if err = p.Put(ctx, name, write, check); errors.Is(err, fs.ErrExist) {
-		err = fmt.Errorf("%s exists, and no backup is replaced: give another name", to)
+		err = fmt.Errorf("%s exists, and backups are never overwritten: choose another name", to)
 	}
 	return s, err
 }
@@ -159,7 +159,7 @@ func (a commands) storeFor(ctx context.Context, file string) (p store.Store, nam
 		return nil, "", cli.AsUsageError(err)
 	}
 	if file == "" {
-		return nil, "", errors.New("an empty FILE names no file: give one, such as manual.backup")
+		return nil, "", errors.New("FILE is empty: specify a file name, such as manual.backup")
 	}
 	at, name := store.Split(file)
 	info, err := os.Stat(file)
@@ -173,7 +173,8 @@ func (a commands) storeFor(ctx context.Context, file string) (p store.Store, nam
 		}
 	}
 	if folder {
-		return nil, "", fmt.Errorf("%s names no file: give one, such as %s", file, store.Join(file, "manual.backup"))
+		return nil, "", fmt.Errorf("%s is not a file name: specify one, such as %s",
+			file, store.Join(file, "manual.backup"))
 	}
 	p, err = store.At(at, a.Env)
 	return p, name, err

@@ -47,41 +47,41 @@ func Recover(app *cli.App) *cobra.Command {
 	var dirs []string
 	var dry, yes bool
 	cmd := &cobra.Command{
-		Use: "recover --data-dir DIR", Short: "Make a stopped node's data directory a cluster of one, when the majority is lost", Args: cobra.NoArgs,
-		Long: `Turns a stopped node's data directory into a cluster of one, with all the keys it contains. Use this only when
-a majority of the nodes have permanently lost their disks. If a majority of the data directories still exist,
-put them back instead, and nothing is lost. If a node still runs or can be started, use
+		Use: "recover --data-dir DIR", Short: "Recover a single-node cluster from a stopped node's data directory",
+		Args: cobra.NoArgs,
+		Long: `Turns a stopped node's data directory into a single-node cluster, with all the keys it contains.
+Use this only when a majority of the nodes have permanently lost their disks. If a majority of the data
+directories still exist, put them back instead, and nothing is lost. If a node still runs or can be started, use
 'lockstep operator failover' instead, or with named sites 'lockstep operator site failover'.
 
-  1. Stop all nodes. Move every data directory away and keep it: none is to be deleted, whatever it holds.
-  2. Look for the one with the latest state: --dry-run names it when it is given all of them. 'lockstep
+  1. Stop all nodes. Move every data directory away and keep it. Do not delete any of them.
+  2. Find the directory with the latest state by passing all of them with --dry-run. 'lockstep
      operator fsck DIR --compare OTHER' shows what one has and the other lacks.
-  3. Copy that one back to its node, recover it, start the node and unseal it.
-  4. Start the other nodes with empty directories: they join as new. With its old directory a node says
-     that it was left behind, and serves nothing.
+  3. Copy that directory back to its node, recover it, start the node and unseal it.
+  4. Start the other nodes with empty directories: they join as new members. A node that still has its old
+     directory reports that it was left behind, and refuses requests.
 
-What only the lost nodes had acknowledged is lost. A recovered node does not start while it reaches others of
-its cluster that have a leader: then no majority was lost.
+Writes that only the lost nodes had stored are lost. A recovered node refuses to start if it can reach other
+members that have a leader, because the cluster then still has a quorum.
 
-Deletions of keys that are pending in the directory are held, since they may
-have been cancelled later. First merge the directories that you kept, with
-'lockstep operator snapshot merge DIR --repeat-revocations'. Then resume the
-deletions with 'lockstep operator snapshot release'. 'lockstep doctor'
-reminds you until each other node is merged, or is given up with 'lockstep
-operator rejoin --give-up NAME', and is also replaced or removed ('lockstep
-operator remove NAME').
+The recovery puts pending key deletions on hold, because the lost writes may include cancellations. First
+merge the directories that you kept, with 'lockstep operator snapshot merge DIR --repeat-revocations'. Then
+resume the deletions with 'lockstep operator snapshot release'. 'lockstep doctor' reports each of the other
+nodes until you complete two steps. First, merge its data or abandon it
+('lockstep operator rejoin --give-up NAME'). Second, replace the node or remove it
+('lockstep operator remove NAME').
 
-LAST INDEX is the newest entry in the directory, and HEARD OF is the newest that the node knew any member
-to have. The cluster may have gone further without the node hearing of it.`,
+LAST INDEX is the newest entry in the directory, and HEARD OF is the newest entry on any member, as far as this node
+knew. The cluster may have had later entries that were unknown to this node.`,
 		Example: `  lockstep operator recover --dry-run --data-dir /kept/kms1 --data-dir /kept/kms2
   lockstep operator recover --data-dir /var/lib/lockstep/data`,
 		RunE: func(*cobra.Command, []string) error {
 			switch {
 			case len(dirs) == 0:
-				return cli.UsageErrorf("--data-dir is needed: the data directory of the stopped node")
+				return cli.UsageErrorf("--data-dir is required: the data directory of the stopped node")
 			case len(dirs) > 1 && !dry:
-				return cli.UsageErrorf("one directory is recovered; --dry-run says which of several has the latest " +
-					"state")
+				return cli.UsageErrorf("only one directory can be recovered; use --dry-run to find the one with the " +
+					"latest state")
 			case len(dirs) > 1:
 				return a.printLatest(dirs)
 			}
@@ -106,17 +106,18 @@ to have. The cluster may have gone further without the node hearing of it.`,
 				cli.Row(w, "LOST", answer.describeLoss())
 				cli.NonZeroPairs(w, "LEFT BEHIND SINCE", answer.LeftBehind)
 				if answer.Recovered {
-					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data directories: move those away and keep them")
+					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data "+
+						"directories (move the directories away and keep them)")
 					cli.Row(w, "THEN", a.Aim("'lockstep doctor', for directories to merge"))
 					cli.Row(w, "THEN", a.Aim("'lockstep operator snapshot release', for held deletions"))
-					cli.Row(w, "THEN", "restart the Vault clients that log in: their tokens have ended")
+					cli.Row(w, "THEN", "restart the Vault clients that log in: their tokens are no longer valid")
 				}
 			})
 		},
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&dirs, "data-dir", nil, "data directory of the stopped node; several with --dry-run")
-	f.BoolVar(&dry, "dry-run", false, "only show what is in it")
+	f.BoolVar(&dry, "dry-run", false, "only show what the directory contains")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
@@ -141,7 +142,7 @@ func inspectDataDir(dir string) (recoverAnswer, error) {
 // describeLoss describes the changes that a recovery from this directory would lose.
 func (r recoverAnswer) describeLoss() string {
 	if r.Heard > r.Last {
-		return fmt.Sprintf("the changes after index %d, which reached at least index %d", r.Last, r.Heard)
+		return fmt.Sprintf("the changes after index %d; the cluster reached at least index %d", r.Last, r.Heard)
 	}
 	return fmt.Sprintf("any changes after index %d; this node heard of none", r.Last)
 }
@@ -181,7 +182,7 @@ func (a commands) printLatest(dirs []string) error {
 	best := latestOf(all.Directories)
 	a.warnOfOtherSites(*best)
 	if slices.ContainsFunc(all.Directories, func(r recoverAnswer) bool { return r.Epoch != best.Epoch }) {
-		fmt.Fprintln(a.Err, "Each epoch may have keys that the others lack: keep and merge them.")
+		fmt.Fprintln(a.Err, "Each directory may have keys that the others lack: keep and merge them all.")
 	}
 	all.Latest = best.Dir
 	return a.Print(all, func(w io.Writer) {
@@ -211,8 +212,8 @@ func (a commands) confirmRecovery(r recoverAnswer, yes bool) error {
 	if yes || !a.CanAsk() {
 		return nil
 	}
-	typed, err := a.Ask(fmt.Sprintf("Node %s becomes a cluster of its own, with %s, as of index %d.\n"+
-		"What only %s had is lost: %s.\nType %s to go on: ",
+	typed, err := a.Ask(fmt.Sprintf("Node %s becomes a cluster of its own, with %s, as of index %d.\nData stored "+
+		"only on %s is lost: %s.\nType %s to continue: ",
 		r.Name, text.Count(r.Keys, "key"), r.Last, strings.Join(r.Without, ", "), r.describeLoss(), r.Name))
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,24 +23,23 @@ func (a commands) snapshotRelease() *cobra.Command {
 	var dry, yes, hold bool
 	cmd := &cobra.Command{
 		Use: "release", Short: "Resume deletions after a restore, recovery, outage or clock jump", Args: cobra.NoArgs,
-		Long: `Deletions of keys are held when their waiting period proves nothing: after a
-restore or a recovery, which may have lost a cancellation, and when their date
-passed while the cluster was off or sealed, or the clocks jumped over it. After
-a restore, rotations are held, too. Destroyed KMIP objects are held like keys.
+		Long: `Key deletions are put on hold after a restore or recovery, because a cancellation may have been
+lost. They are also held if the deletion date passed while the cluster was stopped or sealed, or during a clock
+jump. After a restore, rotations are held, too. Destroyed KMIP objects are held like keys.
 
   1. Make sure that the nodes' clocks are right.
   2. Run this command with --dry-run: it lists what is held.
   3. Keep what you still need: 'lockstep key cancel-deletion KEY', or
      'lockstep kmip restore ID'.
-  4. Run this command. The remaining deletions go on.
+  4. Run this command. The remaining deletions resume.
 
-Keys whose date has passed are destroyed within minutes, so it asks first, and
-without a terminal it needs --yes. If wrong clocks have left the cluster's time
-in the future, it also sets that back.
+Keys whose deletion date has passed are destroyed within minutes, so the command asks for confirmation (or requires
+--yes without a terminal). If wrong clocks have left the cluster's time in the future, the command also corrects that
+time.
 
-Release deletions only after you have rejoined the nodes left behind, or merged
-newer backups: they may contain cancellations. Until then, --hold-deletions
-resumes backups and rotations, and holds every deletion that is pending.`,
+Newer backups, and nodes that missed a failover or recovery, may contain cancellations. Merge those backups or
+rejoin those nodes before you resume deletions. Until then, use --hold-deletions: it resumes backups and rotations,
+but keeps every pending deletion on hold.`,
 		Example: `  lockstep operator snapshot release --dry-run
   lockstep operator snapshot release --hold-deletions
   lockstep operator snapshot release`,
@@ -75,7 +75,7 @@ resumes backups and rotations, and holds every deletion that is pending.`,
 		},
 	}
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what is held")
-	cmd.Flags().BoolVar(&yes, "yes", false, "let keys whose date has passed be destroyed")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the destruction of keys whose deletion date has passed")
 	cmd.Flags().BoolVar(&hold, "hold-deletions", false, "resume only backups and rotations")
 	return cli.Calls(cmd, "Release", "ReleaseRestored")
 }
@@ -88,7 +88,7 @@ func releaseHeldDeletions(ctx context.Context, c *client.Client, q *ceremony.Rel
 	answer, err := c.Release(ctx, q)
 	switch {
 	case q.HoldDeletions && (kms.CodeOf(err) == kms.CodeInvalidRequest || kms.CodeOf(err) == kms.CodeNotFound):
-		return nil, fmt.Errorf("--hold-deletions needs release 5; give an upgraded node with --addr: %w", err)
+		return nil, fmt.Errorf("--hold-deletions needs release 5; specify an upgraded node with --addr: %w", err)
 	case kms.CodeOf(err) != kms.CodeNotFound:
 		return answer, err
 	case q.DryRun || !q.Destroy:
@@ -105,14 +105,14 @@ func (a commands) confirmRelease(answer *ceremony.ReleaseAnswer) error {
 		if err := a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer) }); err != nil {
 			return err
 		}
-		return fmt.Errorf("nothing was released: it would destroy the material of %s at once; keep what you need "+
-			"with 'lockstep key cancel-deletion KEY', then add --yes", text.Count(answer.Passed, "key"))
+		return fmt.Errorf("nothing was released: releasing the hold would destroy the material of %s at once; keep "+
+			"what you need with 'lockstep key cancel-deletion KEY', then add --yes", text.Count(answer.Passed, "key"))
 	}
 	var question strings.Builder
 	printHeldKeys(&question, answer)
-	fmt.Fprintf(&question, "This destroys the material of %s within minutes, for good.\n"+
-		"To keep a key: lockstep key cancel-deletion KEY\n", text.Count(answer.Passed, "key"))
-	agreed, err := a.Confirm(question.String(), "go on")
+	fmt.Fprintf(&question, "This permanently destroys the material of %s within minutes.\nTo keep a key: lockstep "+
+		"key cancel-deletion KEY\n", text.Count(answer.Passed, "key"))
+	agreed, err := a.Confirm(question.String(), "continue")
 	if err == nil && !agreed {
 		err = errors.New("nothing was released")
 	}
@@ -123,10 +123,12 @@ func (a commands) confirmRelease(answer *ceremony.ReleaseAnswer) error {
 func printHeldKeys(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	for _, k := range answer.Keys {
 		when := "on its date, "
-		if k.Passed {
+		if k.NeedsApproval {
+			when = "only after approval, not before "
+		} else if k.Passed {
 			when = "at once: its date was "
 		}
-		fmt.Fprintf(w, "%s\n  %s goes %s%s\n", k.ARN, k.What, when, k.Date.UTC().Format(time.RFC3339))
+		fmt.Fprintf(w, "%s\n  %s to be erased %s%s\n", k.ARN, k.What, when, k.Date.UTC().Format(time.RFC3339))
 		if k.What == "KMIP object" {
 			fmt.Fprintf(w, "  To keep it: lockstep kmip restore %s\n", path.Base(k.ARN))
 		}
@@ -153,18 +155,20 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	switch {
 	case ahead == 0:
 	case !answer.SetBack:
-		fmt.Fprintf(w, "The cluster's time stays %v ahead. To set it back, take level 3\n"+
-			"('lockstep operator level') and release again.\n", ahead)
+		fmt.Fprintf(w, "The cluster's time stays %v ahead. To set it back, raise the cluster to\nlevel 3 ('lockstep "+
+			"operator level') and run this command again.\n", ahead)
 	case answer.Released:
 		fmt.Fprintf(w, "The cluster's time was set back by %v.\n", ahead)
 	default:
-		fmt.Fprintf(w, "A release sets the cluster's time back by %v.\n", ahead)
+		fmt.Fprintf(w, "Releasing the hold sets the cluster's time back by %v.\n", ahead)
 	}
 	switch {
+	case answer.Released && slices.ContainsFunc(answer.Keys, func(k ceremony.HeldKey) bool { return k.NeedsApproval }):
+		fmt.Fprintln(w, "Released. Deletions that need approval still wait: 'lockstep approval list'.")
 	case answer.Released:
-		fmt.Fprintln(w, "Rotations and deletions are done when they are due.")
+		fmt.Fprintln(w, "Rotations and deletions now run on schedule.")
 	case answer.Held == 0:
-		fmt.Fprintln(w, "No deletion is held. Nothing was changed.")
+		fmt.Fprintln(w, "No deletion is held for this command to release. Nothing was changed.")
 	default:
 		fmt.Fprintln(w, "Nothing was changed.")
 	}

@@ -37,14 +37,14 @@ time of the backup, from hidden prompts or standard input. It verifies
 everything, then replaces the state on all nodes at once. Afterwards, unseal the
 nodes with the same shares.
 
-Every change since the backup is undone. The command lists what would be lost
-and what would come back, and asks. It saves the present state first, and says
-where. To get a key back without undoing anything, use 'merge' instead.
+Every change since the backup is undone. The command lists what would be lost and what would come back, and asks
+for confirmation. It saves the current state first, and prints its location. To get a key back without undoing
+anything, use 'merge' instead.
 
-The backup's renewable Vault tokens stay valid, unless their uses are counted.
-A fresh cluster cannot list those revoked since; --end-tokens ends them all.
+The backup's renewable Vault tokens stay valid, unless they have a use limit. This includes tokens that were revoked
+after the backup, and a fresh cluster cannot tell you which those are. Use --end-tokens to revoke all tokens.
 
-Rotations and deletions wait until 'lockstep operator snapshot release'.
+After a restore, rotations and deletions are paused until you run 'lockstep operator snapshot release'.
 
 To restore a fresh cluster from another machine, pass its init_token
 (LOCKSTEP_INIT_TOKEN or --init-token).`,
@@ -83,7 +83,8 @@ To restore a fresh cluster from another machine, pass its init_token
 			a.sayWhoIsBehind(meta)
 			err = a.Print(cli.WithAwaited(answer, meta), func(w io.Writer) { printRestoreResult(w, answer, meta) })
 			if err == nil && !answer.Restored && answer.Unreadable > 0 {
-				return fmt.Errorf("%s of the backup cannot be opened: keep the earlier backups, and drill those",
+				return fmt.Errorf("%s in the backup cannot be opened: keep the earlier backups, and test them "+
+					"with --drill",
 					text.Count(answer.Unreadable, "record"))
 			}
 			return err
@@ -91,9 +92,9 @@ To restore a fresh cluster from another machine, pass its init_token
 	}
 	addWaitTimeout(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
-	f.BoolVar(&r.EndTokens, "end-tokens", false, "end the backup's Vault tokens, so that clients must log in again")
-	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, whatever is lost or comes back")
+	f.BoolVar(&r.Drill, "drill", false, "test the restore without changing the cluster")
+	f.BoolVar(&r.EndTokens, "end-tokens", false, "revoke the backup's Vault tokens, so that clients must log in again")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, even if data would be lost")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
 	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
 }
@@ -101,14 +102,14 @@ To restore a fresh cluster from another machine, pass its init_token
 // sayWhoIsBehind only warns, because a script that took this for a failure would restore a second time.
 func (a commands) sayWhoIsBehind(meta *client.Meta) {
 	if meta.Awaiting != nil {
-		a.Say("These nodes may serve the former state until they are back, or their bound ends: " +
+		a.Say("These nodes may serve the former state until they reconnect or their leases expire: " +
 			cmp.Or(strings.Join(meta.Awaiting, ", "), "any that is not sealed"))
 		a.SayAwaited(meta)
 	}
 }
 
 func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, meta *client.Meta) {
-	state := "nothing was changed: the backup is whole and opens with these shares"
+	state := "nothing was changed: the backup is intact and opens with these shares"
 	if answer.Unreadable > 0 {
 		state = "nothing was changed: these shares open the backup only in part"
 	}
@@ -121,7 +122,7 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "KEYS", fmt.Sprint(answer.Keys), "RESULT", state)
 	if answer.Unreadable > 0 {
 		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable,
-			"record")+" that cannot be opened: what is in them is not available")
+			"record")+" that cannot be opened: their contents are unavailable")
 	}
 	for _, note := range answer.Notes {
 		cli.Row(w, "NOTE", cli.Advice(w, note))
@@ -143,8 +144,8 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly),
 		text.ShellWord(answer.PreviousState))
 	if len(answer.Lost) == 0 {
-		fmt.Fprint(w, "\nThis restore lost no keys or secrets. Any that an earlier restore lost are in\n"+
-			"the state that it saved: see 'lockstep operator destruction status'.\n")
+		fmt.Fprint(w, "\nThis restore lost no keys or secrets. If an earlier restore lost any, they are\nin the "+
+			"state saved before it: see 'lockstep operator destruction status'.\n")
 	}
 }
 
@@ -171,6 +172,11 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
 		return nil, err
 	}
+	discard := func(cause error) error {
+		r.Drill = true // A drill (a dry run) makes the cluster discard the uploaded backup.
+		_, err := c.RestoreSnapshot(ctx, r, wait...)
+		return errors.Join(cause, err)
+	}
 	nothing := strings.Repeat("0", 32)
 	if a.CanAsk() {
 		r.Agreed = nothing // The cluster then lists revived tokens instead of ending all tokens.
@@ -186,12 +192,16 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 			return nil, errRestoreInterrupted
 		}
 		if kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), "end_tokens") {
-			return nil, errors.New("nothing was changed: this node's release always ends all tokens; omit --end-tokens")
+			return nil, errors.New("nothing was changed: this node's release always revokes all tokens; omit " +
+				"--end-tokens")
+		}
+		if kms.CodeOf(err) == kms.CodeApprovalRequired {
+			return nil, discard(err)
 		}
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}
-		warning := "This saves the present state, replaces it, and seals every node.\n"
+		warning := "This saves the current state, replaces it, and seals every node.\n"
 		if r.Agreed != "" && r.Agreed != nothing {
 			warning = "The list has changed meanwhile; on a busy cluster use --yes.\n" + warning
 		}
@@ -202,9 +212,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 			r.Agreed = answer.List
 			continue
 		}
-		r.Drill = true // A drill (a dry run) makes the cluster discard the uploaded backup.
-		_, dropped := c.RestoreSnapshot(ctx, r, wait...)
-		return nil, errors.Join(cmp.Or(err, errNotConfirmed(answer)), dropped)
+		return nil, discard(cmp.Or(err, errNotConfirmed(answer)))
 	}
 }
 
@@ -217,14 +225,16 @@ var errRestoreInterrupted = errors.New("interrupted. If 'lockstep status' shows 
 func errNotConfirmed(answer *ceremony.RestoreSnapshotAnswer) error {
 	var why []string
 	if len(answer.Lost) > 0 {
-		why = append(why, "what was made since the backup would be lost ("+summarizeDifferences(answer.Lost,
+		why = append(why, "data created since the backup would be lost ("+summarizeDifferences(answer.Lost,
 			answer.OthersLost)+")")
 	}
 	if len(answer.Revived) > 0 {
-		why = append(why, "what was taken away since would come back ("+summarizeDifferences(revivedDifferences(answer),
+		why = append(why, "items removed since the backup "+
+			"would come back ("+summarizeDifferences(revivedDifferences(answer),
 			answer.Others)+")")
 	}
-	return fmt.Errorf("nothing was changed: %s; --drill lists it, --yes agrees to it", strings.Join(why, ", and "))
+	return fmt.Errorf("nothing was changed: %s; use --drill to preview or --yes to confirm",
+		strings.Join(why, ", and "))
 }
 
 // uploadBackup uploads the state in a backup to the cluster, a few parts at a time. It returns the number of parts, and

@@ -23,14 +23,15 @@ type commands struct{ *cli.App }
 // Snapshot returns 'lockstep operator snapshot'.
 func Snapshot(app *cli.App) *cobra.Command {
 	a := commands{app}
-	return cli.Group("snapshot", "Back the cluster up, and restore it",
+	return cli.Group("snapshot", "Back up and restore the cluster",
 		`A snapshot is one encrypted file with the cluster's keys, policies, identities and settings. You can restore
-it on any machines with a threshold of the key shares that were valid when it was taken. It is useless without
-them, so keep both, in separate places.
+it on any machines with a threshold of the key shares that were valid when it was taken. Keep both the snapshot and
+those shares, in separate places: the snapshot is useless without them.
 
 A FILE may be a pipe, - for standard input or output, or s3://BUCKET/PREFIX/FILE, with the endpoint and
-credentials in the standard AWS variables. Given a directory or s3://BUCKET/PREFIX, the commands that read use
-the newest scheduled backup in it. If several clusters or histories compete there, they name the newest of each.`,
+credentials in the standard AWS variables. Commands that read a backup also accept a directory or
+s3://BUCKET/PREFIX, and use the newest scheduled backup there. If the backups come from several clusters, or from
+diverged copies of one cluster, the command lists the newest of each for you to choose from.`,
 		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotMerge(),
 		a.snapshotRelease())
 }
@@ -65,9 +66,9 @@ func (s *backupSummary) print(w io.Writer) {
 		"THEY BEGIN", s.SharePrefix)
 	switch {
 	case s.Verified && s.Level > level.Newest:
-		cli.Row(w, "VERIFIED", "whole, by its checksum; this release cannot read its records")
+		cli.Row(w, "VERIFIED", "intact according to its checksum; this release cannot read its records")
 	case s.Verified:
-		cli.Row(w, "VERIFIED", "whole, down to every record")
+		cli.Row(w, "VERIFIED", "intact; every record was verified")
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,10 +48,13 @@ type App struct {
 	tree       *cobra.Command // any command of the program, to look others up
 	stored     *stored        // shared by the copies of an App
 	unattended bool           // The default profile and the logins do not apply.
+
+	roleFromFile bool      // A credentials file names a role, which overrides inherited identities.
+	webSessions  *sync.Map // sessions from token files; shared by all copies, even with another credentials file
 }
 
 // KeyHelp is the help text for the argument KEY.
-const KeyHelp = "KEY is an alias (NAME or alias/NAME), a key id, or the ARN of either."
+const KeyHelp = "KEY is an alias (NAME or alias/NAME), a key ID, or the ARN of either."
 
 // OperationKey is the key of a cobra annotation. Its value is a space-separated list of the API operations that the
 // command calls.
@@ -65,12 +69,13 @@ func Calls(cmd *cobra.Command, operations ...string) *cobra.Command {
 // ClusterFlags adds the flags that choose a cluster and an account. They are part of ClientFlags.
 func (a *App) ClusterFlags(cmd *cobra.Command) *cobra.Command {
 	a.stored, a.tree = cmp.Or(a.stored, new(stored)), cmd
+	a.webSessions = cmp.Or(a.webSessions, new(sync.Map))
 	f := cmd.PersistentFlags()
-	f.StringVar(&a.profile, "profile", "", "name of a profile, or the path of one (LOCKSTEP_PROFILE)")
+	f.StringVar(&a.profile, "profile", "", "profile name or path (LOCKSTEP_PROFILE)")
 	annotateFlag(cmd, "profile", profileAnnotation, nil)
 	f.StringVar(&a.addr, "addr", "", "comma-separated URLs of the nodes (LOCKSTEP_ADDR, default "+defaultAddr+")")
 	f.StringVar(&a.account, "account", "",
-		"account of a client certificate or a login (LOCKSTEP_ACCOUNT, default the operator account)")
+		"account to use with a client certificate or login (LOCKSTEP_ACCOUNT, default the operator account)")
 	return cmd
 }
 
@@ -81,8 +86,8 @@ func (a *App) ClientFlags(cmd *cobra.Command) *cobra.Command {
 	f.StringVar(&a.region, "region", "", "region (LOCKSTEP_REGION, default the first one served)")
 	f.StringVar(&a.caCert, "cacert", "", "PEM file of the CA that signed the nodes' certificates (LOCKSTEP_CACERT)")
 	f.StringVar(&a.clientCert, "client-cert", "", "PEM file of a client certificate (LOCKSTEP_CLIENT_CERT)")
-	f.StringVar(&a.clientKey, "client-key", "", "PEM file of its key (LOCKSTEP_CLIENT_KEY)")
-	f.DurationVar(&a.timeout, "timeout", 15*time.Second, "longest wait for one node's answer")
+	f.StringVar(&a.clientKey, "client-key", "", "PEM file of the client's private key (LOCKSTEP_CLIENT_KEY)")
+	f.DurationVar(&a.timeout, "timeout", 15*time.Second, "maximum wait for each node's response")
 	a.outputVar(cmd)
 	return cmd
 }
@@ -107,9 +112,11 @@ func (a *App) CompleteProfiles(*cobra.Command, []string, string) ([]string, cobr
 // WriteFlags adds --wait, --wait-timeout and --idempotency-key to a command that changes the cluster's state.
 func (a *App) WriteFlags(cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
-	f.StringVar(&a.wait, "wait", "", "all: return when every node honours the change; none: do not wait for the others")
+	f.StringVar(&a.wait, "wait", "",
+		"all: wait until every node enforces the change; none: do not wait for other nodes")
 	f.DurationVar(&a.waitTimeout, "wait-timeout", 0, "with --wait all: return after this long and list the nodes still pending")
-	f.StringVar(&a.idempotencyKey, "idempotency-key", "", "repeating the command with the same key does not repeat the change")
+	f.StringVar(&a.idempotencyKey, "idempotency-key", "", "unique value; a retry with the same value does not "+
+		"repeat the change")
 	Complete(cmd, "wait", []string{"all", "none"})
 	return cmd
 }
@@ -126,11 +133,11 @@ func (a *App) WriteOptions() ([]client.Option, *client.Meta, error) {
 	case a.wait == "all":
 		opts = append(opts, client.WaitAll(a.waitTimeout))
 	case a.waitTimeout != 0:
-		return nil, nil, UsageErrorf("--wait-timeout goes with --wait all")
+		return nil, nil, UsageErrorf("--wait-timeout requires --wait all")
 	case a.wait == "none":
 		opts = append(opts, client.WaitNone())
 	case a.wait != "":
-		return nil, nil, UsageErrorf("--wait is all or none, not %q", a.wait)
+		return nil, nil, UsageErrorf("--wait must be all or none, not %q", a.wait)
 	}
 	return opts, meta, nil
 }
@@ -162,7 +169,7 @@ func (a *App) Addrs() []string {
 // has to call CheckOutput.
 func (a *App) CheckOutput() error {
 	if a.output != "table" && a.output != "json" {
-		return UsageErrorf("--output is table or json, not %q", a.output)
+		return UsageErrorf("--output must be table or json, not %q", a.output)
 	}
 	return nil
 }
@@ -247,6 +254,7 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 		AccessKeyID:     id.AccessKeyID,
 		SecretAccessKey: string(id.SecretAccessKey),
 		SessionToken:    string(id.SessionToken),
+		Session:         a.webSession(id),
 		Region:          a.FlagOrEnv(a.region, "LOCKSTEP_REGION", ""),
 		Account:         a.Account(),
 		TLS:             tlsConfig,
@@ -281,7 +289,7 @@ func loadTLSConfig(caFile, certFile, keyFile string) (*tls.Config, error) {
 		cfg.RootCAs = pool
 	}
 	if (certFile == "") != (keyFile == "") {
-		return nil, UsageErrorf("a client certificate and its key go together")
+		return nil, UsageErrorf("a client certificate and its key must be specified together")
 	}
 	if certFile != "" {
 		pair, err := transport.LoadPair(certFile, keyFile)

@@ -22,10 +22,10 @@ func Between(least, most int, names ...string) cobra.PositionalArgs {
 			return fmt.Errorf("%s is missing", names[len(args)])
 		}
 		if len(args) > most && HasShare(args[most]) {
-			return fmt.Errorf("there is an argument too many: a key share, after %s", text.Count(most, "other"))
+			return fmt.Errorf("too many arguments: found a key share after %s", text.Count(most, "other argument"))
 		}
 		if len(args) > most {
-			return fmt.Errorf("there is an argument too many: %q", args[most])
+			return fmt.Errorf("too many arguments: %q", args[most])
 		}
 		return nil
 	}

@@ -93,6 +93,7 @@ func (a *App) WithCredentials(file string) (*App, error) {
 		a.stored.credentialsFile.Store(&file)
 	}
 	with := *a
+	with.roleFromFile = variables[roleVariable] != "" && variables[certVariable] == ""
 	with.stored, with.unattended = new(stored), true
 	with.Env = func(name string) string {
 		if value, ok := variables[name]; ok {
@@ -125,7 +126,7 @@ func parseCredentials(content []byte) (map[string]string, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(content), []byte("{")) {
 		var created kms.AccessKeyAnswer
 		if json.Unmarshal(content, &created) != nil || created.AccessKey.AccessKeyID == "" || created.SecretAccessKey == "" {
-			return nil, errors.New("is not the whole output of 'lockstep access-key create -o json'")
+			return nil, errors.New("is not the complete output of 'lockstep access-key create -o json'")
 		}
 		variables[idVariable], variables[secretVariable] = created.AccessKey.AccessKeyID, string(created.SecretAccessKey)
 		return variables, nil
@@ -136,13 +137,13 @@ func parseCredentials(content []byte) (map[string]string, error) {
 		}
 		name, value, ok := strings.Cut(strings.TrimPrefix(line, "export "), "=")
 		if !ok {
-			return nil, fmt.Errorf("has no NAME=VALUE in line %d", i+1)
+			return nil, fmt.Errorf("has an error on line %d: expected NAME=VALUE", i+1)
 		}
 		value, _, _ = strings.Cut(value, " #")
 		variables[strings.TrimSpace(name)] = strings.Trim(strings.TrimSpace(value), `"'`)
 	}
 	hasKey := variables[idVariable] != "" && variables[secretVariable] != ""
-	if !hasKey && variables[tokenVariable] == "" && variables[certVariable] == "" {
+	if !hasKey && variables[tokenVariable] == "" && variables[certVariable] == "" && variables[roleVariable] == "" {
 		return nil, fmt.Errorf("has no credentials: set %s and %s there", idVariable, secretVariable)
 	}
 	return variables, nil

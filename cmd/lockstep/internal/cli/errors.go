@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // usageError is an error in the command line. It causes exit status 2.
@@ -46,20 +47,30 @@ func (a *App) WithAdvice(err error) error {
 
 func (a *App) explain(err error) error {
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		if invalid, ok := errors.AsType[x509.CertificateInvalidError](e.Err); ok && invalid.Reason == x509.Expired {
+			return fmt.Errorf("%w: check this machine's clock. If the node's API certificate or its CA has expired, "+
+				"run 'lockstep cert renew FILE --ca DIR' and install the renewed file", err)
+		}
 		if errors.As(e.Err, new(x509.HostnameError)) {
-			return fmt.Errorf("%w: use an address that the certificate names "+
+			return fmt.Errorf("%w: use an address listed in the certificate "+
 				"('lockstep cert renew --host' adds one)", err)
 		}
 		if file := a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""); file != "" &&
 			file == a.fromProfile("LOCKSTEP_CACERT") {
-			return fmt.Errorf("%w: %s, which the profile names, does not hold the CA of this certificate", err, file)
+			return fmt.Errorf("%w: %s (from the profile) does not contain the CA of this certificate", err, file)
 		} else if file != "" {
-			return fmt.Errorf("%w: %s, which LOCKSTEP_CACERT or --cacert names, does not hold the CA of this certificate", err, file)
+			return fmt.Errorf("%w: %s (from LOCKSTEP_CACERT or --cacert) does not contain the CA of this "+
+				"certificate", err, file)
 		}
 		return fmt.Errorf("%w: set LOCKSTEP_CACERT to the PEM file of the CA that signed the nodes' certificates", err)
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
-		return fmt.Errorf("%w: the node serves plain HTTP; write http:// in LOCKSTEP_ADDR", err)
+		return fmt.Errorf("%w: the node serves plain HTTP; use http:// in LOCKSTEP_ADDR", err)
+	}
+	// A hint other than the general one means that the route exists, and that the name in the path is wrong.
+	if kms.CodeOf(err) == kms.CodeNotFound && strings.Contains(err.Error(), "nothing at this path. GET") {
+		return fmt.Errorf("%w: the node does not support this request, and did not run it. "+
+			"It may be running an older release; see 'lockstep status'", err)
 	}
 	return a.explainUnauthenticated(err)
 }

@@ -32,6 +32,7 @@ const (
 // page collects what a command prints: sentences, and lines of tab-separated cells.
 type page struct {
 	bytes.Buffer
+	width int // see Streams.Width
 	spare []string
 	aim   func(string) string // see Advice
 }

@@ -99,3 +99,15 @@ Examples:
 		t.Errorf("\n%s", h.String())
 	}
 }
+
+func TestDocumentIsIndentedOnlyOnATerminal(t *testing.T) {
+	for width, want := range map[int]string{0: "P  {\"a\":1}\n", 80: "P\n  {\n    \"a\": 1\n  }\n"} {
+		got := drawn(t, width, func(w io.Writer) {
+			DocumentPair(w, "P", "{\t\"a\": 1}\n")
+			DocumentPair(w, "EMPTY", "")
+		})
+		if strings.TrimSpace(got) != strings.TrimSpace(want) {
+			t.Errorf("width %d: %q", width, got)
+		}
+	}
+}

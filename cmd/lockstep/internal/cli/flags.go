@@ -12,9 +12,9 @@ import (
 
 // guardFlags names the flags without which a command checks less, acts on more, or puts a secret elsewhere.
 var guardFlags = []string{"account-id", "attempt", "before", "beside", "boundary", "ca-file", "checkpoint", "compare",
-	"credentials", "data", "expires", "from", "grantee", "idempotency-key", "issuer", "jwks-file", "key",
+	"credentials", "data", "expires", "from", "grantee", "group", "idempotency-key", "issuer", "jwks-file", "key",
 	"material-id", "only", "origin", "out", "policy", "policy-arn", "policy-file", "principal", "recipient", "resource",
-	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep"}
+	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep", "cert", "csr", "tenant"}
 
 // notGuards lists, by command, the flags that have the name of a guard but accept an empty value.
 var notGuards = map[string][]string{
@@ -49,7 +49,8 @@ var notGuards = map[string][]string{
 
 // warnIfEmpty lists, by command, flags whose empty value silently changes what the command does. Earlier releases
 // accept that value, so it cannot be refused.
-var warnIfEmpty = map[string][]string{"doctor": {"config", "data-dir"}, "secret put": {"random"}}
+var warnIfEmpty = map[string][]string{"doctor": {"config", "data-dir"}, "secret put": {"random"},
+	"sign": {"in"}, "verify": {"in"}}
 
 // CheckEmptyFlags refuses an empty value that would turn a guard off, because it is what an unset variable gives. For a
 // grave command, the flags that choose the cluster are guards too.
@@ -60,7 +61,7 @@ func CheckEmptyFlags(cmd *cobra.Command) (err error) {
 			IsGrave(cmd) && (f.Name == "profile" || f.Name == "addr" || f.Name == "region" && isRegional(path))
 		empty := slices.Contains(valuesOf(f), "") || f.Value.String() == "[]"
 		if guards && empty && !slices.Contains(notGuards[path], f.Name) {
-			err = UsageErrorf("--%s is empty, as from a variable that is not set: give it a value",
+			err = UsageErrorf("--%s is empty: specify a value, or check for an unset shell variable",
 				f.Name)
 		} else if empty && slices.Contains(warnIfEmpty[path], f.Name) {
 			cmd.PrintErrf("Warning: --%s is empty and was ignored.\n", f.Name)
@@ -71,8 +72,8 @@ func CheckEmptyFlags(cmd *cobra.Command) (err error) {
 
 // isRegional reports whether the region may decide what a command acts on. Identities and nodes have no region.
 func isRegional(path string) bool {
-	global := []string{"access-key", "account", "auth-mount", "group", "oidc-provider", "operator", "policy", "role",
-		"trust-anchor", "user"}
+	global := []string{"access-key", "account", "approval", "auth-mount", "group", "oidc-provider", "operator",
+		"policy", "role", "trust-anchor", "user"}
 	noun, _, _ := strings.Cut(path, " ")
 	return !slices.Contains(global, noun) || path == "operator reset-key-policy" || path == "operator snapshot merge"
 }

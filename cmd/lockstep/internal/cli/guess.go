@@ -24,19 +24,19 @@ var synonyms = map[string][]string{
 	"access-key": {"access-keys"}, "snapshot": {"backup"}, "tags": {"tag"},
 }
 
-const keyDeletionHint = "a key is never deleted at once: 'lockstep key disable KEY' stops its use, and " +
+const keyDeletionHint = "a key cannot be deleted immediately: 'lockstep key disable KEY' stops its use, and " +
 	"'lockstep key schedule-deletion KEY' begins a waiting period that can be cancelled"
 
 // hints has the answers to guesses that no rule finds, by the words that the guess begins with.
 var hints = []struct{ guesses, hint string }{
 	{"key delete|key destroy|key rm|key remove|delete key|delete-key|schedule-key-deletion", keyDeletionHint},
-	{"backup|snapshot|operator raft snapshot", "a backup is made by 'lockstep operator snapshot save FILE'"},
-	{"restore", "'lockstep operator snapshot --help' explains the ways back from a backup"},
-	{"init", "a new cluster is initialized by 'lockstep operator init'"},
-	{"operator raft|nodes|node|get nodes", "the nodes are listed by 'lockstep operator members'"},
-	{"operator step-down", "the leader is changed by 'lockstep operator transfer-leader'"},
-	{"secret enable", "a mount is made by 'lockstep mount enable PATH --type kv'"},
-	{"secret metadata", "the versions are shown by 'lockstep secret describe NAME'"},
+	{"backup|snapshot|operator raft snapshot", "to create a backup, run 'lockstep operator snapshot save FILE'"},
+	{"restore", "'lockstep operator snapshot --help' explains how to restore a backup"},
+	{"init", "to initialize a new cluster, run 'lockstep operator init'"},
+	{"operator raft|nodes|node|get nodes", "to list the nodes, run 'lockstep operator members'"},
+	{"operator step-down", "to change the leader, run 'lockstep operator transfer-leader'"},
+	{"secret enable", "to create a mount, run 'lockstep mount enable PATH --type kv'"},
+	{"secret metadata", "to list the versions, run 'lockstep secret describe NAME'"},
 	{"secret write|secret create|secret set|write|create secret", "use 'lockstep secret put NAME FIELD=VALUE'"},
 	{"read|secretsmanager", "use 'lockstep secret get NAME'"},
 	{"policy write|policy put", "use 'lockstep policy create NAME FILE'"},
@@ -44,9 +44,9 @@ var hints = []struct{ guesses, hint string }{
 	{"token lookup|auth whoami|get-caller-identity", "use 'lockstep whoami'"},
 	{"token", "credentials come from 'lockstep access-key create USER' or 'lockstep assume-role ROLE'"},
 	{"auth can-i|can-i", "use 'lockstep policy explain' or 'lockstep who-can KEY ACTION'"},
-	{"auth", "logins are set up by 'lockstep oidc-provider create URL'"},
+	{"auth", "to set up logins, run 'lockstep oidc-provider create URL'"},
 	{"transit", "transit keys are ordinary keys: use 'lockstep key create' and 'lockstep encrypt KEY'"},
-	{"configure|config|context", "a cluster is remembered by 'lockstep profile add NAME'"},
+	{"configure|config|context", "to save connection settings, run 'lockstep profile add NAME'"},
 	{"logs|log|events|get events|audit list|audit log", "use 'lockstep audit search'"},
 	{"cluster-info|cluster", "use 'lockstep status'"},
 }
@@ -107,7 +107,7 @@ func errNoCommand(group *cobra.Command, words []string) error {
 		}
 		if i := slices.IndexFunc(found, func(cmd *cobra.Command) bool { return cmd != nil }); i >= 0 {
 			if found[i].Parent() != group {
-				return fmt.Errorf("%s; look in '%s --help'", problem, found[i].Parent().CommandPath())
+				return fmt.Errorf("%s; see '%s --help'", problem, found[i].Parent().CommandPath())
 			}
 			break
 		}
@@ -171,7 +171,7 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 	}
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		f := wrong.GetFlag()
-		takes := map[string]string{"int": "a whole number", "duration": "a time such as 90s, 15m or 8h",
+		takes := map[string]string{"int": "a whole number", "duration": "a duration such as 90s, 15m or 8h",
 			"bool": "true or false"}[f.Value.Type()]
 		if _, days := f.Value.(daysValue); days && f.Value.Type() == "int" {
 			takes = "days, such as 90 or 90d"
@@ -191,7 +191,7 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 	}
 	for _, right := range append([]string{"--" + name}, flagGuesses[name]...) {
 		if flag, isFlag := strings.CutPrefix(strings.Fields(right)[0], "--"); isFlag && cmd.Flag(flag) != nil {
-			return fmt.Errorf("%w; write %s", err, right)
+			return fmt.Errorf("%w; use %s", err, right)
 		}
 		if slices.Contains(argumentsOf(cmd), right) {
 			return fmt.Errorf("%w; %s is an argument: '%s %s'", err, right, cmd.Parent().CommandPath(), cmd.Use)

@@ -15,6 +15,7 @@ import (
 
 // This file decides which profile and which identity apply to a command. Flags win over variables, and variables over
 // what is stored. Among what is stored, a login wins over the profile's credentials, and those over its certificate.
+// A role and a token file apply only if there is no other identity.
 
 // stored holds what a command has read from the person's store. It is read once, so that a command cannot combine one
 // profile's addresses with another's identity if the default profile changes meanwhile.
@@ -55,7 +56,7 @@ func (a *App) loadStored() *stored {
 		case a.givenAddrs() != "":
 			s.err = nil // A broken default profile must not stop a command that says where to go.
 		default:
-			s.err = fmt.Errorf("%w; it is the default profile, and 'lockstep profile use' chooses another", s.err)
+			s.err = fmt.Errorf("%w; it is the default profile. To choose another, run 'lockstep profile use'", s.err)
 		}
 	})
 	return s
@@ -83,14 +84,14 @@ func (a *App) errOtherCluster() error {
 	if a.addr != "" {
 		by = "--addr"
 	}
-	return fmt.Errorf("%s wins over profile %s and names an address that the profile lacks", by, s.name)
+	return fmt.Errorf("%s overrides profile %s with an address that is not in the profile", by, s.name)
 }
 
 // CheckOneCluster returns an error if a profile was named, but LOCKSTEP_ADDR leads elsewhere. That variable is easily
 // left over from other work, so a warning is not enough for a command that takes key shares or destroys something.
 func (a *App) CheckOneCluster() error {
 	if err := a.errOtherCluster(); err != nil && a.addr == "" {
-		return fmt.Errorf("%w, so nothing was done: unset it, or name the cluster with --addr", err)
+		return fmt.Errorf("%w, so nothing was done: unset the variable, or specify the cluster with --addr", err)
 	}
 	return nil
 }
@@ -104,7 +105,8 @@ func (a *App) mismatch() string {
 	if s.profile == nil || s.named || a.givenAddrs() != "" || id.AccessKeyID == "" && id.SessionToken == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s goes to the default profile; if that is meant, set LOCKSTEP_PROFILE=%s", id.Source, s.name)
+	return fmt.Sprintf("%s is used with the default profile; if this is intended, set LOCKSTEP_PROFILE=%s",
+		id.Source, s.name)
 }
 
 // Profile returns the name and the settings of the profile that applies. Both are empty if none does. It fails if a
@@ -183,7 +185,7 @@ type Identity struct {
 	Source string         // where it comes from, in words; "" if there is no identity
 	Login  *profile.Login // set if it comes from 'lockstep login'
 
-	Credentials // empty for a client certificate
+	Credentials // empty for a client certificate or a token file
 }
 
 // GivenIdentity returns the identity that flags and variables give. It wins over a login and the profile.
@@ -194,6 +196,8 @@ func (a *App) GivenIdentity() Identity {
 		id.Source = tokenVariable
 	case id.AccessKeyID != "":
 		id.Source = idVariable
+	case a.roleFromFile:
+		id.Source = roleVariable
 	case a.clientCert != "":
 		id.Source = "--client-cert"
 	case a.Env(certVariable) != "":
@@ -224,6 +228,8 @@ func (a *App) Identity() (Identity, error) {
 		return Identity{Source: "the credentials of profile " + name, Credentials: c}, nil
 	case p.ClientCert != "":
 		return Identity{Source: "the certificate of profile " + name}, nil
+	case a.Env(roleVariable) != "" || a.Env(tokenFileVariable) != "":
+		return Identity{Source: roleVariable}, nil
 	}
 	return Identity{}, nil
 }
@@ -254,16 +260,16 @@ func (a *App) profileCredentials(p *profile.Profile) (Credentials, error) {
 	addrs := profile.SplitAddrs(variables["LOCKSTEP_ADDR"])
 	switch {
 	case c.SessionToken == "" && (c.AccessKeyID == "" || c.SecretAccessKey == ""):
-		return Credentials{}, fmt.Errorf("%s has neither an access key nor a token; a profile names a certificate "+
+		return Credentials{}, fmt.Errorf("%s has neither an access key nor a token; configure a profile's certificate "+
 			"with client_cert and client_key", p.Credentials)
 	case len(addrs) > 0 && !profile.Covers(p.Addrs, addrs) && !profile.Covers(addrs, p.Addrs):
-		return Credentials{}, fmt.Errorf("%s has a LOCKSTEP_ADDR that is not the profile's, so it may belong to "+
-			"another cluster: name another file, or correct the addresses", p.Credentials)
+		return Credentials{}, fmt.Errorf("%s has a LOCKSTEP_ADDR that differs from the profile's, so it may belong to "+
+			"another cluster: specify another file, or correct the addresses", p.Credentials)
 	}
 	return c, nil
 }
 
-// HasIdentity reports whether there is an access key, a session or a client certificate.
+// HasIdentity reports whether there is an access key, a session, a client certificate or a token file.
 func (a *App) HasIdentity() bool {
 	id, _ := a.Identity()
 	return id.Source != ""
@@ -272,7 +278,7 @@ func (a *App) HasIdentity() bool {
 // UsesOnlyCertificate reports whether the identity is a client certificate.
 func (a *App) UsesOnlyCertificate() bool {
 	id, _ := a.Identity()
-	return id.Source != "" && id.AccessKeyID == "" && id.SessionToken == ""
+	return id.Source != "" && id.Source != roleVariable && id.AccessKeyID == "" && id.SessionToken == ""
 }
 
 // explainUnauthenticated replaces a node's refusal, which gives no reason, if the command line knows the reason.
@@ -288,7 +294,7 @@ func (a *App) explainUnauthenticated(err error) error {
 		if id.Login.Expired() {
 			what = "has expired"
 		} else if id.SessionToken == noToken {
-			what = "is older than the profile's addresses"
+			what = "predates a change to the profile's addresses"
 		}
 		advice := fmt.Sprintf("your login %s: run '%s'", what, a.LoginCommand(id.Login.Asked))
 		if p := a.ownProfile(); p.Credentials != "" || p.ClientCert != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/auth/builtin"
+	"github.com/lockstep-kms/lockstep/auth/vocabulary"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -106,7 +107,8 @@ func (a *App) resolve(r *names.Resolver, placeholder, typed string) (string, err
 		return r.Name(strings.ToLower(placeholder), typed)
 	case "ROLE":
 		if !strings.HasPrefix(typed, "arn:") && !a.HasIdentity() {
-			return "", fmt.Errorf("without an identity, name the role by its ARN: arn:aws:iam::ACCOUNT:role/%s", typed)
+			return "", fmt.Errorf("no credentials are set, so name the role by its ARN: "+
+				"arn:aws:iam::ACCOUNT:role/%s", typed)
 		}
 		return r.Identity("role", typed)
 	case "POLICY":
@@ -116,11 +118,29 @@ func (a *App) resolve(r *names.Resolver, placeholder, typed string) (string, err
 	case "ACTION":
 		action, known := names.Action(typed)
 		if !known {
-			a.Remark(fmt.Sprintf("Warning: no request has the action %q. Write one such as kms:Decrypt.", typed))
+			a.Remark(fmt.Sprintf("Warning: unknown action %q. Use an action such as %s.", typed,
+				SimilarAction(typed)))
 		}
 		return action, nil
 	}
 	return typed, nil
+}
+
+// SimilarAction returns the action that a typo resembles most, or else an example.
+func SimilarAction(typed string) string {
+	var all cobra.Command // for its spelling suggestions
+	for _, action := range append(vocabulary.Actions(), "read", "write", "list") {
+		all.AddCommand(&cobra.Command{Use: action[strings.IndexByte(action, ':')+1:],
+			Run: func(*cobra.Command, []string) {}})
+	}
+	name := strings.ReplaceAll(typed[strings.IndexByte(typed, ':')+1:], "-", "")
+	for all.SuggestionsMinimumDistance = range 3 {
+		if found := all.SuggestionsFor(name); len(found) > 0 {
+			action, _ := names.Action(found[0])
+			return action
+		}
+	}
+	return kms.OpDecrypt.Action
 }
 
 // ResolvePolicy is like r.Policy, and says so if the account's own policy has taken a built-in one's name.
@@ -172,6 +192,14 @@ var methods = map[*kms.Operation]untypedMethod{
 	kms.OpGetRolePolicy:           untyped((*client.Client).GetRolePolicy),
 	kms.OpListUserPolicies:        untyped((*client.Client).ListUserPolicies),
 	kms.OpListRolePolicies:        untyped((*client.Client).ListRolePolicies),
+	kms.OpGetGroupPolicy:          untyped((*client.Client).GetGroupPolicy),
+	kms.OpListGroupPolicies:       untyped((*client.Client).ListGroupPolicies),
+	kms.OpPutGroupPolicy:          untyped(NoResponse((*client.Client).PutGroupPolicy)),
+	kms.OpDeleteGroupPolicy:       untyped(NoResponse((*client.Client).DeleteGroupPolicy)),
+	kms.OpWhoCan:                  untyped((*client.Client).WhoCan),
+	kms.OpWhoCanAccess:            untyped((*client.Client).WhoCanAccess),
+	kms.OpDescribeAccess:          untyped((*client.Client).DescribeAccess),
+	kms.OpListAccess:              untyped((*client.Client).ListAccess),
 	kms.OpPutUserPolicy:           untyped(NoResponse((*client.Client).PutUserPolicy)),
 	kms.OpPutRolePolicy:           untyped(NoResponse((*client.Client).PutRolePolicy)),
 	kms.OpDeleteUserPolicy:        untyped(NoResponse((*client.Client).DeleteUserPolicy)),

@@ -49,7 +49,7 @@ func (a *App) Draw(clear string, table func(w io.Writer)) error {
 }
 
 func writeTable(out io.Writer, width int, table func(w io.Writer)) error {
-	var p page
+	p := page{width: width}
 	var b bytes.Buffer
 	if table(&p); width > 0 {
 		b.WriteString(p.fit(width))
@@ -88,10 +88,10 @@ func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) er
 	switch {
 	case len(meta.Awaiting) > 0:
 		who := append([]string{strings.Join(meta.Awaiting, ", ")}, describeAwaited(meta.AwaitingSites)...)
-		return fmt.Errorf("the change is made, but these nodes may still honour the old state: %s",
+		return fmt.Errorf("the change was committed, but these nodes may still use the old state: %s",
 			strings.Join(who, "; "))
 	case meta.Awaiting != nil:
-		return errors.New("the change is made, but it is unknown which nodes may still honour the old state")
+		return errors.New("the change was committed, but it is unknown which nodes may still use the old state")
 	default:
 		a.SayAwaited(meta)
 		return nil
@@ -157,6 +157,20 @@ func NonZeroPairs(w io.Writer, cells ...any) {
 	}
 }
 
+// DocumentPair is NonZeroPairs for a JSON document. It is indented on a terminal, and on one line for programs.
+func DocumentPair(w io.Writer, name, document string) {
+	var b bytes.Buffer
+	raw := bytes.TrimSpace([]byte(document))
+	if p, ok := w.(*page); ok && p.width > 0 && json.Indent(&b, raw, "  ", "  ") == nil {
+		fmt.Fprintf(w, "%s\n  %s\n", name, &b)
+		return
+	}
+	if json.Compact(&b, raw) == nil {
+		document = b.String()
+	}
+	NonZeroPairs(w, name, document)
+}
+
 // JoinWords joins a list with commas.
 func JoinWords[T ~string](list []T) string {
 	var b strings.Builder
@@ -179,6 +193,15 @@ var ErrInputTooLarge = fmt.Errorf("the input is larger than %d bytes", maxInputB
 
 // WantsJSON reports whether responses are printed as JSON.
 func (a *App) WantsJSON() bool { return a.output == "json" }
+
+// TakeOutput reports whether --output names a format that only this command has. Call it once, before Connect.
+func (a *App) TakeOutput(format string) bool {
+	if a.output != format {
+		return false
+	}
+	a.output = "table"
+	return true
+}
 
 // ReadInput returns the content of file, or of standard input when file is empty or "-".
 func (a *App) ReadInput(file string) ([]byte, error) {
@@ -234,7 +257,7 @@ func (a *App) ReadPolicy(file string) (kms.PolicyDocument, error) {
 	case err != nil:
 		return "", err
 	case len(bytes.TrimSpace(b)) == 0:
-		return "", fmt.Errorf("%s holds no policy document", name)
+		return "", fmt.Errorf("%s contains no policy document", name)
 	case !utf8.Valid(b):
 		return "", fmt.Errorf("%s %w", name, jsoncheck.UTF8(b))
 	}
@@ -285,7 +308,7 @@ func parsePairs(what string, given []string) (map[string]string, error) {
 	for _, kv := range given {
 		name, value, ok := strings.Cut(kv, "=")
 		if _, twice := pairs[name]; !ok || twice {
-			return nil, UsageErrorf("the %s %q is not NAME=VALUE with a name of its own", what, kv)
+			return nil, UsageErrorf("the %s %q must be NAME=VALUE with a unique name", what, kv)
 		}
 		pairs[name] = value
 	}

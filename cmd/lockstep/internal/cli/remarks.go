@@ -27,7 +27,7 @@ func (a *App) SayRemarks() {
 // RemarkFirstOnly is for a command about one node, which may have been given the addresses of several.
 func (a *App) RemarkFirstOnly(remedy string) {
 	if n := len(a.Addrs()); n > 1 && !a.WantsJSON() {
-		a.Remark(fmt.Sprintf("This went only to the first of %d addresses. %s.", n, remedy))
+		a.Remark(fmt.Sprintf("The request was sent only to the first of %d addresses. %s.", n, remedy))
 	}
 }
 

@@ -78,11 +78,13 @@ func call[Request, Answer any](ctx context.Context, a *App, c *client.Client, me
 		return err
 	}
 	if !isUTF8(reflect.ValueOf(r)) {
-		return errors.New("an argument or a file is not UTF-8, but perhaps Latin-1: convert it to UTF-8")
+		return errors.New("an argument or a file is not UTF-8 (it may be Latin-1): convert it to UTF-8")
 	}
 	answer, err := method(c, ctx, r, opts...)
 	if kms.CodeOf(err) == kms.CodeDryRun { // Only a dry run that would succeed gets this code.
-		return a.Print(map[string]bool{"would_succeed": true}, func(w io.Writer) { fmt.Fprintln(w, "It would succeed; nothing was done.") })
+		return a.Print(map[string]bool{"would_succeed": true}, func(w io.Writer) {
+			fmt.Fprintln(w, "The request would succeed; nothing was done.")
+		})
 	}
 	if err != nil {
 		return err
@@ -120,8 +122,8 @@ type Page struct {
 
 // PageFlags defines the --limit and --marker flags of a listing command.
 func PageFlags(cmd *cobra.Command, p Page) {
-	cmd.Flags().IntVar(p.Limit, "limit", 0, "show at most this many (default: all)")
-	cmd.Flags().StringVar(p.Marker, "marker", "", "continue a listing that --limit cut short")
+	cmd.Flags().IntVar(p.Limit, "limit", 0, "maximum number of results (default: all)")
+	cmd.Flags().StringVar(p.Marker, "marker", "", "continue a listing truncated by --limit")
 }
 
 // List reads all pages, or only one page if a limit is given, and prints the entries. The callback parts returns

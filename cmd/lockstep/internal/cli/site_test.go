@@ -59,3 +59,25 @@ func TestTimedOutWaitNamesTheSite(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// nodesAreDown is a service whose changes skip two nodes.
+type nodesAreDown struct{}
+
+func (nodesAreDown) Do(context.Context, *gate.Call) (*gate.Result, error) {
+	return &gate.Result{Answer: &kms.KeyAnswer{}, Unconfirmed: []string{"n4", "n5"}}, nil
+}
+
+func TestSkippedNodesAreNamedWithoutFailing(t *testing.T) {
+	d := door.New(door.Config{})
+	router := d.Router()
+	rest.New(rest.Config{Service: nodesAreDown{}, Door: d}).Mount(router)
+	node := httptest.NewServer(d.Handler(router))
+	defer node.Close()
+	a, said := appWith(map[string]string{"LOCKSTEP_ADDR": node.URL}), new(strings.Builder)
+	a.Err = said
+	err := Run(t.Context(), a, (*client.Client).DisableKey, &kms.KeyRequest{KeyID: "k"},
+		func(io.Writer, *kms.KeyAnswer) {})
+	if err != nil || !strings.HasPrefix(said.String(), "Not confirmed by n4, n5.") {
+		t.Error(err, said)
+	}
+}

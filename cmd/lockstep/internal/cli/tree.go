@@ -42,7 +42,8 @@ func Group(use, short, long string, children ...*cobra.Command) *cobra.Command {
 // it lists the subcommands.
 func missingCommand(group *cobra.Command) error {
 	if !group.HasParent() {
-		return errors.New("a command is missing: 'lockstep dev' starts a cluster to try things on, 'lockstep status' shows one that runs")
+		return errors.New("a command is missing: 'lockstep dev' starts a test cluster, and 'lockstep status' shows " +
+			"a running cluster")
 	}
 	var names []string
 	for _, one := range group.Commands() {
@@ -71,12 +72,13 @@ func EnumVar[T ~string](cmd *cobra.Command, p *T, flag string, words []T, usage 
 
 // GrantTokenVar defines --grant-token.
 func GrantTokenVar(cmd *cobra.Command, tokens *[]string) {
-	cmd.Flags().StringArrayVar(tokens, "grant-token", nil, "token of a new grant that is not known everywhere yet, repeatable")
+	cmd.Flags().StringArrayVar(tokens, "grant-token", nil,
+		"token of a new grant that has not reached all nodes yet, repeatable")
 }
 
 // DryRunVar defines --dry-run.
 func DryRunVar(cmd *cobra.Command, dry *bool) {
-	cmd.Flags().BoolVar(dry, "dry-run", false, "only say whether it would succeed")
+	cmd.Flags().BoolVar(dry, "dry-run", false, "only check whether the request would succeed")
 }
 
 // stringValue implements a flag value for a named string type.

@@ -17,8 +17,8 @@ func describeAwaited(sites []kms.AwaitedSite) (clauses []string) {
 		who := sitename.Or(s.Site, "part of the cluster")
 		switch {
 		case len(s.Unfenced) > 0:
-			clauses = append(clauses, fmt.Sprintf("%s may serve without end, because %s may not know of the "+
-				"failover or recovery. Start or reconnect each node. If its machine is permanently off, give it up "+
+			clauses = append(clauses, fmt.Sprintf("%s may serve indefinitely, because %s may not know of the "+
+				"failover or recovery. Start or reconnect each node. If its machine is permanently off, remove it "+
 				"with 'lockstep operator remove %s'", who, strings.Join(s.Unfenced, ", "), s.Unfenced[0]))
 		case s.ServesUntil != nil:
 			roundedUp := s.ServesUntil.Add(time.Second - 1).UTC().Format(time.RFC3339)
@@ -34,14 +34,14 @@ func describeAwaited(sites []kms.AwaitedSite) (clauses []string) {
 func (a *App) printLongWait(sites []kms.AwaitedSite) {
 	reason := strings.Join(describeAwaited(sites), "; ")
 	if reason == "" {
-		reason = "nodes that are cut off or left behind may serve for days. With --wait-timeout, a command names them"
+		reason = "nodes that are disconnected or missed a failover may serve for days. Use --wait-timeout to list them"
 	}
-	a.Say("Waiting for all nodes: " + reason + ". An interrupt ends the wait, and undoes nothing.")
+	a.Say("Waiting for all nodes: " + reason + ". Interrupting the wait does not undo the change.")
 }
 
 // printLeftBehind names the addresses that a command passes over.
 func (a *App) printLeftBehind(addrs []string) {
-	a.Say("Not using nodes that were left behind when another site took over: " + strings.Join(addrs, ", ") +
+	a.Say("Not using nodes that were left behind by a failover: " + strings.Join(addrs, ", ") +
 		". See 'lockstep doctor'.")
 }
 
@@ -50,8 +50,12 @@ func (a *App) Say(text string) {
 	fmt.Fprintln(a.Err, strings.Join(Wrap(Cell(a.Aim(text)), helpWidth), "\n"))
 }
 
-// SayAwaited prints a line for each site that may still serve without a change.
+// SayAwaited names the nodes and sites that may still serve without a change.
 func (a *App) SayAwaited(meta *client.Meta) {
+	if len(meta.Unconfirmed) > 0 {
+		a.Say("Not confirmed by " + strings.Join(meta.Unconfirmed, ", ") + ". A node that is still running may " +
+			"serve without this change until its lease expires.")
+	}
 	for _, s := range meta.AwaitingSites {
 		switch {
 		case len(s.Unfenced) > 0:
@@ -63,8 +67,9 @@ func (a *App) SayAwaited(meta *client.Meta) {
 	}
 }
 
-// WithAwaited returns a response with the field awaiting_sites, as the REST door has sent it.
+// WithAwaited returns a response with the nodes and sites that may still serve without its change.
 func WithAwaited(answer any, meta *client.Meta) any {
+	answer = withList(answer, "unconfirmed", meta.Unconfirmed)
 	return withList(answer, "awaiting_sites", meta.AwaitingSites)
 }
 

@@ -27,14 +27,14 @@ func publicKeyDER(file []byte) ([]byte, error) {
 	}
 	switch {
 	case block != nil && block.Type != "PUBLIC KEY":
-		return nil, fmt.Errorf("the file holds a %s, not a public key", strings.ToLower(block.Type))
+		return nil, fmt.Errorf("the file contains a %s, not a public key", strings.ToLower(block.Type))
 	case block != nil:
 		return block.Bytes, nil
 	}
 	// In DER, every kind of private key starts with a version number, and no public key does.
 	_, err = asn1.Unmarshal(file, &struct{ Version int }{})
 	if err == nil || bytes.Contains(blocks, []byte("PRIVATE KEY")) {
-		return nil, errors.New("the file holds a private key, not a public key")
+		return nil, errors.New("the file contains a private key, not a public key")
 	}
 	return file, nil
 }
@@ -46,8 +46,9 @@ func (a commands) deriveSharedSecret() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "derive-shared-secret KEY --public-key FILE", Short: "Derive a shared secret from a public key (ECDH)",
 		Args: cli.Exactly("KEY"),
-		Long: `Derives the secret that KEY shares with another's public key (PEM or DER, "-" is standard input) and prints
-it in base64. It is the x-coordinate as it is: derive keys from it before use.
+		Long: `Derives the secret that KEY shares with a peer's public key (PEM or DER, "-" is
+standard input) and prints it in base64. The secret is the raw x-coordinate: do
+not use it directly as a key, but derive keys from it.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep derive-shared-secret alias/agree --public-key theirs.pem",
@@ -64,7 +65,7 @@ it in base64. It is the x-coordinate as it is: derive keys from it before use.
 				func(answer *kms.DeriveSharedSecretAnswer) []byte { return answer.SharedSecret })
 		},
 	}
-	cmd.Flags().StringVar(&file, "public-key", "", "file with the other's public key")
+	cmd.Flags().StringVar(&file, "public-key", "", "file with the peer's public key")
 	_ = cmd.MarkFlagRequired("public-key")
 	rawVar(cmd, &raw, false, "secret")
 	cli.EnumVar(cmd, &r.KeyAgreementAlgorithm, "algorithm", kms.KeyAgreementAlgorithms, "key agreement algorithm")
@@ -75,8 +76,9 @@ it in base64. It is the x-coordinate as it is: derive keys from it before use.
 func (a commands) encapsulate() *cobra.Command {
 	r := &kms.EncapsulateRequest{EncapsulationAlgorithm: kms.MLKEM}
 	cmd := &cobra.Command{
-		Use: "encapsulate KEY", Short: "Make a shared secret and its ciphertext (ML-KEM)", Args: cli.Exactly("KEY"),
-		Long:    "Makes a shared secret of 32 bytes, and the ciphertext from which whoever may decapsulate with KEY gets it back.\n\n" + cli.KeyHelp,
+		Use: "encapsulate KEY", Short: "Generate a shared secret and ciphertext (ML-KEM)", Args: cli.Exactly("KEY"),
+		Long: "Generates a 32-byte shared secret and its ciphertext. Decapsulating the ciphertext with KEY " +
+			"returns the secret.\n\n" + cli.KeyHelp,
 		Example: "  lockstep encapsulate alias/kem -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]

@@ -17,9 +17,10 @@ func (a commands) generateDataKey() *cobra.Command {
 	var without bool
 	var context []string
 	cmd := &cobra.Command{
-		Use: "generate-data-key KEY", Short: "Make a random data key, in plaintext and encrypted", Args: cli.Exactly("KEY"),
-		Long: `Makes a random data key. Encrypt data with the plaintext, keep the ciphertext beside the data, forget the
-plaintext; 'lockstep decrypt' gives it back.
+		Use: "generate-data-key KEY", Short: "Generate a data key, in plaintext and encrypted",
+		Args: cli.Exactly("KEY"),
+		Long: `Generates a random data key. Encrypt your data with the plaintext key, store the encrypted
+key with the data, and discard the plaintext key. To recover the key, run 'lockstep decrypt'.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep generate-data-key alias/app
@@ -51,7 +52,7 @@ plaintext; 'lockstep decrypt' gives it back.
 	f := cmd.Flags()
 	cli.EnumVar(cmd, &r.KeySpec, "spec", kms.DataKeySpecs, "AES_256 or AES_128")
 	f.IntVar(&length, "bytes", 0, "length in bytes, 1 to 1024, instead of --spec")
-	f.BoolVar(&without, "without-plaintext", false, "answer the encrypted key only")
+	f.BoolVar(&without, "without-plaintext", false, "return only the encrypted key")
 	f.StringArrayVar(&context, "context", nil, contextHelp)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "GenerateDataKey", "GenerateDataKeyWithoutPlaintext")
@@ -62,10 +63,11 @@ func (a commands) generateDataKeyPair() *cobra.Command {
 	var without bool
 	var context []string
 	cmd := &cobra.Command{
-		Use: "generate-data-key-pair KEY --spec SPEC", Short: "Make a random key pair, with its private key encrypted",
+		Use: "generate-data-key-pair KEY --spec SPEC", Short: "Generate a key pair with an encrypted private key",
 		Args: cli.Exactly("KEY"),
-		Long: `Makes a random key pair. KEY, a symmetric one, encrypts the private key; 'lockstep decrypt' gives it back.
-The private key is PKCS #8 and the public one SubjectPublicKeyInfo, both in DER and printed in base64.
+		Long: `Generates a random key pair. The private key is encrypted with KEY, which must be symmetric.
+To decrypt it, run 'lockstep decrypt'.
+The private key is PKCS #8 and the public key is SubjectPublicKeyInfo, both in DER and printed in base64.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep generate-data-key-pair alias/app --spec ECC_NIST_P256
@@ -89,7 +91,7 @@ The private key is PKCS #8 and the public one SubjectPublicKeyInfo, both in DER 
 	}
 	cli.EnumVar(cmd, &r.KeyPairSpec, "spec", kms.DataKeyPairSpecs, "type of the key pair")
 	_ = cmd.MarkFlagRequired("spec")
-	cmd.Flags().BoolVar(&without, "without-plaintext", false, "answer the private key encrypted only")
+	cmd.Flags().BoolVar(&without, "without-plaintext", false, "omit the plaintext private key")
 	cmd.Flags().StringArrayVar(&context, "context", nil, contextHelp)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext")
@@ -98,7 +100,7 @@ The private key is PKCS #8 and the public one SubjectPublicKeyInfo, both in DER 
 func (a commands) random() *cobra.Command {
 	var raw bool
 	cmd := &cobra.Command{
-		Use: "random [BYTES]", Short: "Print random bytes, in base64 or as they are", Args: cli.AtMost("BYTES"),
+		Use: "random [BYTES]", Short: "Print random bytes, in base64 or raw", Args: cli.AtMost("BYTES"),
 		Example: "  lockstep random 32\n  lockstep random 16 --raw | xxd -p",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n := 32

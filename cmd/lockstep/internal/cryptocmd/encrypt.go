@@ -34,7 +34,7 @@ func Commands(a *cli.App) []*cobra.Command {
 }
 
 const (
-	contextHelp   = "encryption context as NAME=VALUE, repeatable; decryption needs the same"
+	contextHelp   = "encryption context as NAME=VALUE, repeatable; also required to decrypt"
 	algorithmHelp = "encryption algorithm, for RSA keys (default SYMMETRIC_DEFAULT)"
 )
 
@@ -57,8 +57,8 @@ func (a commands) encrypt() *cobra.Command {
 	var context []string
 	cmd := &cobra.Command{
 		Use: "encrypt KEY", Short: "Encrypt up to 4096 bytes", Args: cli.Exactly("KEY"),
-		Long: `Encrypts what it reads from standard input, up to 4096 bytes, and prints the ciphertext in base64.
-For more, use 'lockstep file encrypt'.
+		Long: `Encrypts standard input, up to 4096 bytes, and prints the ciphertext in base64.
+For larger input, use 'lockstep file encrypt'.
 
 ` + cli.KeyHelp,
 		Example: `  echo -n hello | lockstep encrypt alias/app > hello.encrypted
@@ -69,7 +69,7 @@ For more, use 'lockstep file encrypt'.
 			if !cmd.Flags().Changed("plaintext-text") {
 				r.Plaintext, err = a.ReadInput(file)
 			} else if file != "" {
-				return cli.UsageErrorf("--in and --plaintext-text exclude each other")
+				return cli.UsageErrorf("--in and --plaintext-text cannot be used together")
 			}
 			if len(r.Plaintext) > maxPlaintextBytes || errors.Is(err, cli.ErrInputTooLarge) {
 				return fmt.Errorf("the input is too large: this command encrypts up to %d bytes (%d with the setting "+
@@ -91,7 +91,7 @@ For more, use 'lockstep file encrypt'.
 	}
 	f := cmd.Flags()
 	f.StringVar(&file, "in", "", "file to encrypt (default: standard input)")
-	f.StringVar(&text, "plaintext-text", "", "text to encrypt; others on this machine can see it while the command runs")
+	f.StringVar(&text, "plaintext-text", "", "text to encrypt; visible to other local users while the command runs")
 	rawVar(cmd, &raw, false, "ciphertext")
 	f.StringArrayVar(&context, "context", nil, contextHelp)
 	cli.EnumVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
@@ -104,7 +104,7 @@ For more, use 'lockstep file encrypt'.
 func (a commands) readCiphertext(args []string, i int, file, name string) ([]byte, error) {
 	if len(args) > i {
 		if file != "" {
-			return nil, cli.UsageErrorf("--in and %s exclude each other", name)
+			return nil, cli.UsageErrorf("--in and %s cannot be used together", name)
 		}
 		if strings.HasPrefix(args[i], kms.VaultPrefix) {
 			return []byte(args[i]), nil
@@ -133,8 +133,10 @@ func (a commands) decrypt() *cobra.Command {
 	var context []string
 	cmd := &cobra.Command{
 		Use: "decrypt [CIPHERTEXT]", Short: "Decrypt a ciphertext", Args: cli.AtMost("CIPHERTEXT"),
-		Long: `Decrypts a ciphertext, in base64 from the argument or as a file holds it (base64 or bytes), and writes the plaintext as it
-is, or in base64 with --raw=false. The ciphertext of a symmetric key names its key itself; with --key no other key is tried. Other keys need
+		Long: `Decrypts a ciphertext from the argument (base64), or from a file or standard
+input (base64 or binary). Writes the plaintext as raw bytes, or in base64 with
+--raw=false. A symmetric ciphertext identifies its key, so --key is optional.
+With --key, a ciphertext under any other key is refused. Asymmetric keys require
 --key and --algorithm.`,
 		Example: `  lockstep decrypt < hello.encrypted
   lockstep decrypt --key alias/app --context purpose=backup --in password.encrypted > password.txt`,
@@ -153,7 +155,7 @@ is, or in base64 with --raw=false. The ciphertext of a symmetric key names its k
 	cli.KeyVar(cmd, &r.KeyID, "key", "decrypt with this key only")
 	f.StringVar(&file, "in", "", "file to decrypt (default: standard input)")
 	rawVar(cmd, &raw, true, "plaintext")
-	f.StringArrayVar(&context, "context", nil, "encryption context that it was encrypted with, NAME=VALUE, repeatable")
+	f.StringArrayVar(&context, "context", nil, "encryption context used for encryption, NAME=VALUE, repeatable")
 	cli.EnumVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Decrypt")
@@ -165,9 +167,10 @@ func (a commands) reEncrypt() *cobra.Command {
 	var raw bool
 	var sourceContext, context []string
 	cmd := &cobra.Command{
-		Use: "re-encrypt KEY [CIPHERTEXT]", Short: "Move a ciphertext to another key", Args: cli.Between(1, 2, "KEY", "CIPHERTEXT"),
-		Long: `Decrypts base64 ciphertext from the argument or standard input and encrypts it under KEY, in one step in
-the node: the plaintext does not leave it.
+		Use: "re-encrypt KEY [CIPHERTEXT]", Short: "Re-encrypt a ciphertext under another key",
+		Args: cli.Between(1, 2, "KEY", "CIPHERTEXT"),
+		Long: `Decrypts base64 ciphertext from the argument or standard input and encrypts it under KEY.
+The plaintext never leaves the node.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep re-encrypt alias/new < old.encrypted > new.encrypted",

@@ -2,14 +2,17 @@ package cryptocmd
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -22,37 +25,77 @@ func chooseAlgorithm[T ~string](ctx context.Context, c *client.Client, key strin
 	}
 	answer, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: key})
 	if err != nil {
-		return fmt.Errorf("which algorithms the key has could not be read, so give --algorithm: %w", err)
+		return fmt.Errorf("cannot read the key's algorithms, so specify --algorithm: %w", err)
 	}
 	switch list := of(&answer.Key); len(list) {
 	case 0:
-		return fmt.Errorf("%s is a key for %s and has no such algorithm", answer.Key.ARN, answer.Key.KeyUsage)
+		return fmt.Errorf("%s has the key usage %s, which does not support this operation", answer.Key.ARN,
+			answer.Key.KeyUsage)
 	case 1:
 		*given = list[0]
 		return nil
 	default:
-		return cli.UsageErrorf("--algorithm is missing; the key has %s", cli.JoinWords(list))
+		return cli.UsageErrorf("--algorithm is missing; the key supports %s", cli.JoinWords(list))
 	}
 }
 
-// prepareMessageCall reads the message, connects to the cluster and chooses the algorithm.
-func prepareMessageCall[T ~string](ctx context.Context, a commands, o *messageFlags, key string, message *kms.Sensitive,
-	given *T, of func(*kms.KeyMetadata) []T) (c *client.Client, err error) {
-	*message, err = a.ReadInput(o.messageFile)
-	// For a message that is only a little too large, the cluster names the limit.
-	if len(*message) > maxPlaintextBytes || errors.Is(err, cli.ErrInputTooLarge) {
-		remedy := "give its digest instead"
-		if _, signs := any(given).(*kms.SigningAlgorithm); signs {
-			remedy += ", with --message-type DIGEST"
-		}
-		return nil, fmt.Errorf("the message is larger than %d bytes: %s", maxMessageBytes, remedy)
+// prepareMacCall reads the message, connects to the cluster and chooses the algorithm.
+func (a commands) prepareMacCall(ctx context.Context, file, key string, message *kms.Sensitive,
+	algorithm *kms.MacAlgorithm) (c *client.Client, err error) {
+	*message, err = a.ReadInput(file)
+	if len(*message) > maxMessageBytes || errors.Is(err, cli.ErrInputTooLarge) {
+		return nil, errUseDigest("HMAC", "")
 	} else if err != nil {
 		return nil, err
 	}
 	if c, err = a.Connect(); err != nil {
 		return nil, err
 	}
-	return c, chooseAlgorithm(ctx, c, key, given, of)
+	return c, chooseAlgorithm(ctx, c, key, algorithm, macAlgorithms)
+}
+
+// prepareSignatureCall connects to the cluster and chooses the algorithm.
+func (a commands) prepareSignatureCall(ctx context.Context, key string, large bool, t kms.MessageType,
+	algorithm *kms.SigningAlgorithm) (*client.Client, error) {
+	if large && t != "" && t != kms.MessageRaw {
+		return nil, fmt.Errorf("the input is too large to be of type %s: omit --message-type", t)
+	}
+	c, err := a.Connect()
+	if err != nil {
+		return nil, err
+	}
+	return c, chooseAlgorithm(ctx, c, key, algorithm, signingAlgorithms)
+}
+
+// signMessage signs r.Message, or large if it is not nil. It writes the file out only if signing succeeds.
+func (a commands) signMessage(ctx context.Context, r *kms.SignRequest, large io.Reader, raw bool, out string) error {
+	c, err := a.prepareSignatureCall(ctx, r.KeyID, large != nil, r.MessageType, &r.SigningAlgorithm)
+	var hashedFor string
+	if err == nil && large != nil {
+		hashedFor, err = hashForSigning(ctx, c, r, large)
+	}
+	if err != nil {
+		return err
+	}
+	toFile := out != "" && out != "-"
+	sign := func(c *client.Client, ctx context.Context, r *kms.SignRequest,
+		o ...client.Option) (*kms.SignAnswer, error) {
+		answer, err := c.Sign(ctx, r, o...)
+		switch {
+		case err != nil:
+		case hashedFor != "" && hashedFor != answer.KeyID:
+			err = fmt.Errorf("%s was moved to another key during signing: run the command again", r.KeyID)
+		case toFile && raw:
+			err = outfile.Replace(out, answer.Signature, 0o644)
+		case toFile:
+			err = outfile.Replace(out, append(base64.StdEncoding.AppendEncode(nil, answer.Signature), '\n'), 0o644)
+		}
+		return answer, err
+	}
+	if toFile {
+		return cli.Call(ctx, a.App, c, sign, r, func(io.Writer, *kms.SignAnswer) {})
+	}
+	return printBytes(ctx, a.App, c, sign, r, raw, func(answer *kms.SignAnswer) []byte { return answer.Signature })
 }
 
 func signingAlgorithms(k *kms.KeyMetadata) []kms.SigningAlgorithm { return k.SigningAlgorithms }
@@ -70,27 +113,27 @@ func (o *messageFlags) register(cmd *cobra.Command, what string) {
 }
 
 func rawVar(cmd *cobra.Command, p *bool, defaultValue bool, what string) {
-	cmd.Flags().BoolVar(p, "raw", defaultValue, "the "+what+" is bytes and not base64")
+	cmd.Flags().BoolVar(p, "raw", defaultValue, "the "+what+" is raw bytes instead of base64")
 }
 
 func formatFlag(cmd *cobra.Command, p *kms.SignatureFormat) {
 	cli.EnumVar(cmd, p, "signature-format", kms.SignatureFormats,
-		"der (default), or raw: r and s of ECDSA in full length, as JSON Web Tokens have them")
+		"der (default), or raw: fixed-length ECDSA r and s, as in JSON Web Tokens")
 }
 
 func algorithmFlag[T ~string](cmd *cobra.Command, p *T, words []T) {
-	cli.EnumVar(cmd, p, "algorithm", words, "algorithm (default: the key's only one)")
+	cli.EnumVar(cmd, p, "algorithm", words, "algorithm (default: the key's algorithm, if it has only one)")
 }
 
 func messageTypeFlag(cmd *cobra.Command, p *kms.MessageType) {
 	cli.EnumVar(cmd, p, "message-type", kms.MessageTypes,
-		"what the input is (default RAW): the message, its digest, or its mu for ML-DSA")
+		"input type (default RAW): the message, its digest, or its mu for ML-DSA")
 }
 
 // readSignatureOrMAC returns the signature or MAC to verify, from the argument or from file.
 func (a commands) readSignatureOrMAC(args []string, file string, o *messageFlags, name string) ([]byte, error) {
 	if (len(args) > 1) == (file != "") {
-		return nil, cli.UsageErrorf("give the %s as argument or with --%s", name, name)
+		return nil, cli.UsageErrorf("specify the %s as an argument or with --%s", name, name)
 	}
 	if len(args) > 1 {
 		return cli.DecodeBase64([]byte(args[1]))
@@ -127,31 +170,36 @@ func connectAndPrintBytes[Request, Answer any](ctx context.Context, a *cli.App, 
 func (a commands) sign() *cobra.Command {
 	r := &kms.SignRequest{}
 	var o messageFlags
+	var out string
 	cmd := &cobra.Command{
-		Use: "sign KEY", Short: "Sign a message of up to 4096 bytes, or its digest", Args: cli.Exactly("KEY"),
-		Long: `Signs what it reads from standard input and prints the signature in base64. A longer message is signed by
-its digest: --message-type DIGEST.
+		Use: "sign KEY", Short: "Sign a file, a message or a digest", Args: cli.Exactly("KEY"),
+		Long: `Signs standard input and prints the signature in base64. With RSA, ECDSA and ML-DSA,
+input over 4096 bytes is hashed locally; ML-DSA then requires kms:GetPublicKey. Ed25519 is limited to 4096 bytes.
 
 ` + cli.KeyHelp,
-		Example: `  lockstep sign alias/signer --in release.txt > release.sig
-  openssl dgst -sha256 -binary release.tar | lockstep sign alias/signer --message-type DIGEST --algorithm ECDSA_SHA_256 --raw > release.sig
+		Example: `  lockstep sign alias/signer --in release.tar --out release.sig
   echo -n "$HEADER.$CLAIMS" | lockstep sign alias/signer --signature-format raw --raw | basenc --base64url -w0 | tr -d =`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]
-			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.SigningAlgorithm,
-				signingAlgorithms)
-			if err != nil {
-				return err
+			in, _ := os.Stat(o.messageFile)
+			if stdin, ok := a.In.(*os.File); ok && in == nil {
+				in, _ = stdin.Stat()
 			}
-			return printBytes(cmd.Context(), a.App, c, (*client.Client).Sign, r, o.raw, func(answer *kms.SignAnswer) []byte { return answer.Signature })
+			if old, err := os.Stat(out); err == nil && old.Mode().IsRegular() && os.SameFile(in, old) {
+				return cli.UsageErrorf("--out would overwrite the message: choose another file")
+			}
+			return a.withMessage(cmd.Context(), o.messageFile, &r.Message, func(large io.Reader) error {
+				return a.signMessage(cmd.Context(), r, large, o.raw, out)
+			})
 		},
 	}
 	o.register(cmd, "signature")
+	cmd.Flags().StringVar(&out, "out", "", "file for the signature, written only on success")
 	algorithmFlag(cmd, &r.SigningAlgorithm, kms.SigningAlgorithms)
 	messageTypeFlag(cmd, &r.MessageType)
 	formatFlag(cmd, &r.SignatureFormat)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
-	return cli.Calls(cmd, "Sign", "DescribeKey")
+	return cli.Calls(cmd, "Sign", "DescribeKey", "GetPublicKey")
 }
 
 func (a commands) verify() *cobra.Command {
@@ -159,9 +207,12 @@ func (a commands) verify() *cobra.Command {
 	var o messageFlags
 	var file string
 	cmd := &cobra.Command{
-		Use: "verify KEY [SIGNATURE]", Short: "Check a signature: exit status 0 when it is right", Args: cli.Between(1, 2, "KEY", "SIGNATURE"),
-		Long: `Checks a signature over what it reads from standard input. Exit status 0 says that it is right, 1 that it
-is not or that it could not be checked.
+		Use: "verify KEY [SIGNATURE]", Short: "Check a signature: exit status 0 if it is valid",
+		Args: cli.Between(1, 2, "KEY", "SIGNATURE"),
+		Long: `Checks a signature over standard input. The exit status is 0 if the signature is
+valid, and 1 if it is invalid or could not be checked. With RSA and ECDSA, input
+over 4096 bytes is hashed locally. With ML-DSA, input over 4096 bytes (at most 1
+GiB) is verified locally, which requires kms:GetPublicKey.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep verify alias/signer --signature release.sig --in release.txt\n  lockstep verify alias/signer MEUCIQ... --algorithm ECDSA_SHA_256 < release.txt",
@@ -170,13 +221,19 @@ is not or that it could not be checked.
 			if r.Signature, err = a.readSignatureOrMAC(args, file, &o, "signature"); err != nil {
 				return err
 			}
-			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.SigningAlgorithm,
-				signingAlgorithms)
-			if err != nil {
-				return err
-			}
-			return cli.Call(cmd.Context(), a.App, c, (*client.Client).Verify, r, func(w io.Writer, answer *kms.VerifyAnswer) {
-				cli.Pairs(w, "VALID", answer.SignatureValid, "ALGORITHM", answer.SigningAlgorithm, "KEY ARN", answer.KeyID)
+			ctx := cmd.Context()
+			return a.withMessage(ctx, o.messageFile, &r.Message, func(large io.Reader) error {
+				c, err := a.prepareSignatureCall(ctx, r.KeyID, large != nil, r.MessageType, &r.SigningAlgorithm)
+				if err != nil {
+					return err
+				}
+				verify := (*client.Client).Verify
+				if large != nil {
+					verify = verifyLarge(large)
+				}
+				return cli.Call(ctx, a.App, c, verify, r, func(w io.Writer, v *kms.VerifyAnswer) {
+					cli.Pairs(w, "VALID", v.SignatureValid, "ALGORITHM", v.SigningAlgorithm, "KEY ARN", v.KeyID)
+				})
 			})
 		},
 	}
@@ -186,19 +243,19 @@ is not or that it could not be checked.
 	messageTypeFlag(cmd, &r.MessageType)
 	formatFlag(cmd, &r.SignatureFormat)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
-	return cli.Calls(cmd, "Verify", "DescribeKey")
+	return cli.Calls(cmd, "Verify", "DescribeKey", "GetPublicKey")
 }
 
 func (a commands) generateMac() *cobra.Command {
 	r := &kms.GenerateMacRequest{}
 	var o messageFlags
 	cmd := &cobra.Command{
-		Use: "generate-mac KEY", Short: "Make the HMAC of a message of up to 4096 bytes", Args: cli.Exactly("KEY"),
-		Long:    "Makes the HMAC of what it reads from standard input and prints it in base64.\n\n" + cli.KeyHelp,
+		Use: "generate-mac KEY", Short: "Compute the HMAC of up to 4096 bytes", Args: cli.Exactly("KEY"),
+		Long:    "Computes the HMAC of standard input and prints it in base64.\n\n" + cli.KeyHelp,
 		Example: "  lockstep generate-mac alias/mac --in token.txt > token.mac",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]
-			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.MacAlgorithm, macAlgorithms)
+			c, err := a.prepareMacCall(cmd.Context(), o.messageFile, r.KeyID, &r.Message, &r.MacAlgorithm)
 			if err != nil {
 				return err
 			}
@@ -216,9 +273,10 @@ func (a commands) verifyMac() *cobra.Command {
 	var o messageFlags
 	var file string
 	cmd := &cobra.Command{
-		Use: "verify-mac KEY [MAC]", Short: "Check an HMAC: exit status 0 when it is right", Args: cli.Between(1, 2, "KEY", "MAC"),
-		Long: `Checks the HMAC of what it reads from standard input. Exit status 0 says that it is right, 1 that it is not
-or that it could not be checked.
+		Use: "verify-mac KEY [MAC]", Short: "Check an HMAC: exit status 0 if it is valid",
+		Args: cli.Between(1, 2, "KEY", "MAC"),
+		Long: `Checks the HMAC of standard input. The exit status is 0 if the HMAC is valid, and 1 if it is
+invalid or could not be checked.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep verify-mac alias/mac --mac token.mac --in token.txt",
@@ -227,7 +285,7 @@ or that it could not be checked.
 			if r.Mac, err = a.readSignatureOrMAC(args, file, &o, "mac"); err != nil {
 				return err
 			}
-			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.MacAlgorithm, macAlgorithms)
+			c, err := a.prepareMacCall(cmd.Context(), o.messageFile, r.KeyID, &r.Message, &r.MacAlgorithm)
 			if err != nil {
 				return err
 			}

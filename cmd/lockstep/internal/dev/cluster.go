@@ -120,8 +120,8 @@ func (d *cluster) vaultAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d
 // and lacks a port. It runs before any node is started.
 func (d *cluster) checkPorts() error {
 	if err := d.checkRange(d.opts.basePort); err != nil {
-		return fmt.Errorf("%w (another 'lockstep dev' also uses the ports 100 above its own, and those 200 above "+
-			"unless it has --vault=false)", err)
+		return fmt.Errorf("%w (another 'lockstep dev' may be running; each also uses ports from --base-port + 100, "+
+			"and from --base-port + 200 for the Vault API)", err)
 	}
 	if d.opts.kmip {
 		if err := d.checkRange(d.opts.basePort + 300); err != nil {
@@ -143,13 +143,13 @@ func (d *cluster) checkPorts() error {
 // checkRange returns an error unless one port for each node is free, counting from first.
 func (d *cluster) checkRange(first int) error {
 	if last := first + d.opts.nodes - 1; last > 65535 {
-		return fmt.Errorf("there is no port %d; choose a lower --base-port", last)
+		return fmt.Errorf("port %d is out of range; choose a lower --base-port", last)
 	}
 	for i := range d.opts.nodes {
 		addr := fmt.Sprintf("127.0.0.1:%d", first+i)
 		l, err := net.Listen("tcp", addr)
 		if err != nil {
-			return fmt.Errorf("%s is taken; stop what listens there or choose another --base-port", addr)
+			return fmt.Errorf("%s is in use; stop the process that uses it or choose another --base-port", addr)
 		}
 		l.Close()
 	}
@@ -255,7 +255,7 @@ func (d *cluster) reap(i int, n *node, cmd *exec.Cmd, done chan struct{}) {
 	d.mu.Unlock()
 	close(done)
 	if !stopping {
-		d.printEvent("%s (process %d) ended: %v. Bring it back with: %s", n.name, cmd.Process.Pid, err,
+		d.printEvent("%s (process %d) exited: %v. Restart it with: %s", n.name, cmd.Process.Pid, err,
 			d.restartCommand(i))
 	}
 }

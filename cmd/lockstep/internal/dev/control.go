@@ -25,7 +25,7 @@ func controlPath(basePort int) (string, error) {
 		return "", err
 	}
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() || platform.PrivateModes && info.Mode().Perm() != 0o700 {
-		return "", fmt.Errorf("%s is not a folder of mode 0700 of this user; remove it", dir)
+		return "", fmt.Errorf("%s must be a folder that you own, with mode 0700; remove it", dir)
 	}
 	return filepath.Join(dir, fmt.Sprintf("%d.sock", basePort)), nil
 }
@@ -101,7 +101,7 @@ func (d *cluster) handleControlRequest(ctx context.Context, line string) (string
 		return d.applyNewShares(ctx, words[1:])
 	}
 	if len(words) < 2 || words[0] != "restart" && words[0] != "kill" {
-		return "", errors.New("the request is not understood")
+		return "", errors.New("the request is not recognized")
 	}
 	nodes, err := d.resolveNodes(words[1:])
 	if err != nil {
@@ -123,7 +123,8 @@ func (d *cluster) unsealNode(ctx context.Context, n int) error {
 		case err == nil && (h.CanServeCrypto || isLeftBehind(h)):
 			return nil
 		case err == nil && h.Site != "" && h.LeaderName == "" && time.Since(began) > 15*time.Second:
-			return fmt.Errorf("node-%d was started, but hears no leader and stays sealed; see 'lockstep doctor'", n)
+			return fmt.Errorf("node-%d was started, but cannot reach a leader and stays sealed; see 'lockstep doctor'",
+				n)
 		case err == nil && h.Initialized && h.Sealed:
 			// Other errors are ignored. A share that another attempt has already delivered is refused as a duplicate,
 			// and the next health check shows the result.
@@ -139,7 +140,7 @@ func (d *cluster) unsealNode(ctx context.Context, n int) error {
 			if err == nil {
 				reason = h.Reason
 			}
-			return fmt.Errorf("node-%d was started but does not serve yet: %s", n, reason)
+			return fmt.Errorf("node-%d was started but is not serving requests yet: %s", n, reason)
 		case <-timer.C:
 		}
 	}
@@ -153,14 +154,14 @@ func sendControlRequest(ctx context.Context, basePort int, request string) (stri
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 	if err != nil {
-		return "", fmt.Errorf("no 'lockstep dev' of this user runs with --base-port %d", basePort)
+		return "", fmt.Errorf("no 'lockstep dev' is running for this user with --base-port %d", basePort)
 	}
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(time.Minute))
 	fmt.Fprintln(conn, request)
 	response, err := io.ReadAll(conn)
 	if err != nil || len(response) == 0 {
-		return "", errors.New("'lockstep dev' ended before it answered")
+		return "", errors.New("'lockstep dev' exited before it responded")
 	}
 	line := strings.TrimSpace(string(response))
 	if text, ok := strings.CutPrefix(line, "error "); ok {

@@ -53,18 +53,19 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Start a cluster on this machine, initialized and unsealed",
-		Long: `Starts real 'lockstep server' processes on loopback, initializes and unseals them, prints what to
-paste next and runs until it is interrupted. Audit, lease, authorization and mutual TLS between the
-nodes are on as anywhere; what differs from production is that the API speaks plain HTTP on loopback
-and that the unseal shares are stored in a file next to the data.
+		Long: `Starts real 'lockstep server' processes on loopback, initializes and unseals them, prints example
+commands, and runs until it is interrupted. Auditing, leases, authorization and mutual TLS between nodes work as
+in production. Unlike in production, the API uses plain HTTP on loopback, and the key shares are stored in a
+file next to the data.
 
-The nodes take the settings of the groups backup, key_store, limits, log and raft from the environment, such as
+The nodes read the backup, key_store, limits, log and raft settings from the environment, such as
 LOCKSTEP_BACKUP_TO.
 
-Vault's API is served too if its ports are free. With --vault they must be, and --vault=false leaves them alone.
+The Vault API is also served if its ports are free. Use --vault to require it, or --vault=false to disable it.
 
-With --sites the nodes are at the sites a, b, c and so on. Of two sites, a has the voters and b as many replicas.
-Three or more sites share the voters. The env file then also has LOCKSTEP_SITE_A_ADDR, LOCKSTEP_SITE_A_PIDS and so on.
+With --sites the nodes are at the sites a, b, c and so on. With two sites, site a has the voters and site b has
+the same number of replicas. With three or more sites, the voters are spread over all sites. With --sites, the env
+file also has LOCKSTEP_SITE_A_ADDR, LOCKSTEP_SITE_A_PIDS and so on.
 
 With --data the cluster is kept: the next start with the same folder brings it back and unseals it.
 Otherwise it uses a temporary folder that is removed on exit.`,
@@ -87,15 +88,16 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes, 1 to 7")
-	f.IntVar(&o.replicas, "replicas", 0, "number of further nodes that serve and have no vote, up to 50")
+	f.IntVar(&o.replicas, "replicas", 0, "number of additional non-voting nodes, up to 50")
 	f.IntVar(&o.sites, "sites", 0, "number of sites to spread the nodes over")
-	f.StringVar(&o.dataDir, "data", "", "folder that keeps the cluster (default: a temporary one)")
+	f.StringVar(&o.dataDir, "data", "", "folder for persistent data (default: a temporary folder)")
 	f.StringVar(&o.envFile, "env-file", "", "write addresses, access key and shares to this file (mode 0600) when the cluster is ready")
-	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit id of the operator account")
+	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit ID of the operator account")
 	f.StringSliceVar(&o.regions, "regions", []string{"us-east-1"}, "regions to serve; the first is the default")
-	f.BoolVar(&o.vault, "vault", true, "serve Vault's HTTP API, 200 ports above each node's API")
+	f.BoolVar(&o.vault, "vault", true, "serve the Vault HTTP API, 200 ports above each node's API")
 	f.BoolVar(&o.kmip, "kmip", false, "serve KMIP, 300 ports above each node's API")
-	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; peers use the port 100 above")
+	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; its peer "+
+		"port is 100 higher")
 
 	cmd.AddCommand(unsealCommand(&o),
 		nodesCommand(&o, "kill", "Kill node N (0-based) of the running dev cluster, and keep its data"),
@@ -106,21 +108,21 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 func (o *options) check() error {
 	switch all := o.nodes + o.replicas; {
 	case o.nodes < 1 || o.nodes > 7:
-		return cli.UsageErrorf("--nodes is between 1 and 7")
+		return cli.UsageErrorf("--nodes must be between 1 and 7")
 	case o.replicas < 0 || o.replicas > 50:
-		return cli.UsageErrorf("--replicas is between 0 and 50")
+		return cli.UsageErrorf("--replicas must be between 0 and 50")
 	case o.sites < 0 || o.sites > 7:
-		return cli.UsageErrorf("--sites is between 1 and 7")
+		return cli.UsageErrorf("--sites must be between 1 and 7")
 	case o.sites > max(o.nodes, 2):
 		return cli.UsageErrorf("each of %d sites needs a voter: add --nodes %[1]d", o.sites)
 	case o.sites == 2 && o.replicas == 0:
-		return cli.UsageErrorf("with --sites 2, site b consists of the replicas: --replicas is at least 1")
+		return cli.UsageErrorf("with --sites 2, site b consists of the replicas: --replicas must be at least 1")
 	case o.basePort < 1024 || o.basePort+100+all > 65535:
-		return cli.UsageErrorf("--base-port is between 1024 and %d", 65535-100-all)
+		return cli.UsageErrorf("--base-port must be between 1024 and %d", 65535-100-all)
 	case o.kmip && o.basePort+300+all > 65535:
-		return cli.UsageErrorf("with --kmip, --base-port is between 1024 and %d", 65535-300-all)
+		return cli.UsageErrorf("with --kmip, --base-port must be between 1024 and %d", 65535-300-all)
 	case o.vault && !o.vaultOptional && o.basePort+200+all > 65535:
-		return cli.UsageErrorf("with --vault, --base-port is between 1024 and %d", 65535-200-all)
+		return cli.UsageErrorf("with --vault, --base-port must be between 1024 and %d", 65535-200-all)
 	}
 	return nil
 }
@@ -146,7 +148,7 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 
 	fmt.Fprintf(out, "Starting %s in %s\n", text.Count(o.nodes, "node"), d.dir)
 	if d.vaultErr != nil {
-		fmt.Fprintf(out, "Vault's API is off: %v.\n", d.vaultErr)
+		fmt.Fprintf(out, "The Vault API is off: %v.\n", d.vaultErr)
 	}
 	if err := d.startAll(); err != nil {
 		return err

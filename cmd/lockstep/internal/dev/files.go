@@ -164,7 +164,7 @@ The same over REST%[5]s:
       %[3]s/v1/keys/alias%%2Fsecond/encrypt \
       -d '{"plaintext":"aGVsbG8="}'
 
-The same from AWS's clients:
+The same from AWS clients:
 
   export AWS_ACCESS_KEY_ID="$LOCKSTEP_ACCESS_KEY_ID"
   export AWS_SECRET_ACCESS_KEY="$LOCKSTEP_SECRET_ACCESS_KEY"
@@ -173,9 +173,9 @@ The same from AWS's clients:
       --key-id alias/second
 
 `, self, first, second, d.opts.regions[0],
-		text.Plural(d.opts.nodes, "", ", with a key made on one node and used on another"))
+		text.Plural(d.opts.nodes, "", ", with a key created on one node and used on another"))
 	if d.opts.vault {
-		fmt.Fprintf(out, `The same from Vault's clients:
+		fmt.Fprintf(out, `The same from Vault clients:
 
   export VAULT_ADDR=http://%s
   export VAULT_TOKEN="$LOCKSTEP_ACCESS_KEY_ID.$LOCKSTEP_SECRET_ACCESS_KEY"
@@ -185,7 +185,7 @@ The same from AWS's clients:
 `, d.vaultAddr(0))
 	}
 	if d.opts.nodes > 1 && leader >= 0 {
-		fmt.Fprintf(out, `Kill the leader (node-%d); the others go on encrypting, and accept writes again
+		fmt.Fprintf(out, `Kill the leader (node-%d); the others keep encrypting, and accept writes again
 within about a second:
 
   kill -9 %d
@@ -214,7 +214,7 @@ Create a key and use it; the command line fails over between the nodes:
 
 `, self)
 	if d.opts.nodes > 1 && leader >= 0 {
-		fmt.Fprintf(out, `Kill the leader (node-%d); the others go on encrypting, and accept writes again
+		fmt.Fprintf(out, `Kill the leader (node-%d); the others keep encrypting, and accept writes again
 within about a second:
 
   taskkill /F /PID %d
@@ -238,7 +238,7 @@ func (d *cluster) printPlaces(out io.Writer) {
 	fmt.Fprintf(out, "The console is at http://%s/ui/ (sign in with the key above).\n", d.apiAddr(0))
 	fmt.Fprintf(out, "Data, logs and audit records: %s\n", d.dir)
 	if d.temporary {
-		fmt.Fprintln(out, "They are removed at the end; --data DIR keeps them.")
+		fmt.Fprintln(out, "They are removed on exit; --data DIR keeps them.")
 	}
 	fmt.Fprintln(out, "Ctrl-C stops the cluster.")
 }

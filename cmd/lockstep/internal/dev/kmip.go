@@ -44,7 +44,7 @@ func (d *cluster) kmipEnvironment() [][2]string {
 
 func (d *cluster) printKMIP(out io.Writer) {
 	if d.opts.kmip {
-		fmt.Fprintf(out, "KMIP is served at %s. Make a client's certificate:\n\n"+
-			"  %s kmip client create db --scope db --out db\n\n", d.kmipAddr(0), selfCommand(d.executable))
+		fmt.Fprintf(out, "KMIP is served at %s. Create a client certificate:\n\n  %s kmip client create db --scope "+
+			"db --out db\n\n", d.kmipAddr(0), selfCommand(d.executable))
 	}
 }

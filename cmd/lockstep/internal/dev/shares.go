@@ -47,7 +47,7 @@ pipe in the whole output of 'lockstep operator rekey'.`,
 				}
 			}
 			if len(shares) == 0 {
-				return cli.UsageErrorf("no key share was given; one begins with %s", sharePrefix)
+				return cli.UsageErrorf("no key share was given; a share begins with %s", sharePrefix)
 			}
 			answer, err := sendControlRequest(cmd.Context(), o.basePort, "unseal "+strings.Join(shares, " "))
 			if err != nil {
@@ -82,7 +82,7 @@ func (d *cluster) applyNewShares(ctx context.Context, shares []string) (string, 
 		return "", errors.New("no node answers")
 	}
 	if len(shares) < need {
-		return "", fmt.Errorf("it takes %s, and %d %s given", text.Count(need, "key share"), len(shares),
+		return "", fmt.Errorf("unsealing requires %s, but %d %s given", text.Count(need, "key share"), len(shares),
 			text.Plural(len(shares), "was", "were"))
 	}
 	for _, share := range shares {

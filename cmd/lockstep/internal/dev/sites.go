@@ -151,7 +151,7 @@ const sharesPipe = "echo $SHARES | "
 func (d *cluster) wayBack(nodes []int) string {
 	site, self := d.siteOf(nodes[0]), selfCommand(d.executable)
 	return fmt.Sprintf(`A failover left %[1]s behind. %[2]s nothing.
-The way back:
+To fail back:
 
   %[3]s%[4]s operator site rejoin %[5]s --yes
   %[3]s%[4]s operator unseal --cluster
@@ -200,7 +200,7 @@ Look at the sites, and encrypt something:
 `, self)
 	if d.opts.sites > 2 {
 		fmt.Fprintf(out, `
-Lose the leader's site. With a majority, the others go on by themselves:
+Stop the leader's site. With a majority, the others continue automatically:
 
   %[2]s
   %[1]s key create --alias alias/second
@@ -216,14 +216,14 @@ Move the votes to site %[3]s, and back:
   %[1]s operator site switchover %[3]s
   %[1]s operator site switchover %[2]s
 
-Let site %[3]s serve alone for a day, and lose site %[2]s:
+Let site %[3]s serve alone for a day, and stop site %[2]s:
 
   %[1]s operator site bound %[3]s 1d
   %[4]s
   cat hello.encrypted | %[1]s decrypt
   %[1]s operator site status
 
-Take over. When site %[2]s returns, the last command prints the way back:
+Fail over. When site %[2]s returns, the last command prints the failback steps:
 
   %[6]s%[1]s operator site failover %[3]s --yes
   %[5]s

@@ -23,23 +23,25 @@ type commands struct{ *cli.App }
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	return a.ClientFlags(cli.Group("file", "Encrypt and decrypt files of any size",
-		`Files have the format of age (age-encryption.org). Each has a key of its own, which
-is stored in the file, encrypted under a key of the cluster. The content never leaves
-this machine.
+		`Files use the age format (age-encryption.org). Each file has its own data key,
+which is stored in the file, encrypted under a Lockstep key. The content never
+leaves this machine.
 
-age itself reads and writes these files if this program is on the PATH under the name
-age-plugin-lockstep too.`,
+To read and write these files with the age tool, also put the lockstep program
+on the PATH under the name age-plugin-lockstep.`,
 		a.encrypt(), a.decrypt(), a.recipient(), a.identity()))
 }
 
-const outputHelp = `The file of --out appears, with mode 0600, only when it is whole. One that exists keeps its
-owner, group and mode, but is closed to others. What it held is kept as FILE.~N~, unless you give --overwrite.`
+const outputHelp = `The --out file is created, with mode 0600, only when it is complete. An existing
+file keeps its owner, group and mode, except that permissions for other users
+are removed. Its previous contents are saved as FILE.~N~, unless you specify
+--overwrite.`
 
 func (a commands) newJob(cmd *cobra.Command, contextHelp string, args ...string) *job {
 	j := &job{app: a.App}
 	cmd.Flags().StringVar(&j.in, "in", "", "`file` to read (default: standard input)")
 	cmd.Flags().StringVar(&j.out, "out", "", "`file` to write (default: standard output)")
-	cmd.Flags().BoolVar(&j.overwrite, "overwrite", false, "destroy an existing file of --out instead of keeping it")
+	cmd.Flags().BoolVar(&j.overwrite, "overwrite", false, "replace an existing --out file without keeping a copy")
 	cmd.Flags().StringArrayVar(&j.pairs, "context", nil, contextHelp)
 	cli.GrantTokenVar(cmd, &j.key.tokens)
 	cmd.Args = func(cmd *cobra.Command, given []string) error {
@@ -59,7 +61,7 @@ func (a commands) encrypt() *cobra.Command {
   pg_dump shop | lockstep file encrypt alias/app --context db=shop > shop.age`}
 	j := a.newJob(cmd, "encryption context as `NAME=VALUE`, repeatable; anyone can read it in the file", "KEY")
 	j.encrypts = true
-	armored := cmd.Flags().Bool("armor", false, "write text in PEM instead of bytes")
+	armored := cmd.Flags().Bool("armor", false, "write PEM text instead of binary output")
 	j.convert = func(out io.Writer, in io.Reader) error { return encrypt(out, in, &j.key, *armored) }
 	j.onTerminal = func(out output) (output, error) {
 		if !*armored {
@@ -77,10 +79,10 @@ func (a commands) encrypt() *cobra.Command {
 
 func (a commands) decrypt() *cobra.Command {
 	cmd := &cobra.Command{Use: "decrypt", Short: "Decrypt a file or a stream",
-		Long: "Decrypts what 'lockstep file encrypt' wrote. The file names its key.\n\n" + outputHelp + `
+		Long: "Decrypts a file that 'lockstep file encrypt' wrote. The file identifies its key.\n\n" + outputHelp + `
 
-A file that was cut short or changed leaves no output. On standard output, the parts
-before the damage have been written when the command fails: check its exit status.`,
+If the input was truncated or modified, no output file is created. Standard
+output still receives the data before the damage, so check the exit status.`,
 		Example: `  lockstep file decrypt --in backup.tar.age --out backup.tar
   lockstep file decrypt --key alias/app --context db=shop < shop.age | psql shop`}
 	j := a.newJob(cmd, "refuse a file that lacks this `NAME=VALUE` in its encryption context, repeatable")
@@ -93,8 +95,8 @@ before the damage have been written when the command fails: check its exit statu
 
 func (a commands) recipient() *cobra.Command {
 	return &cobra.Command{Use: "recipient KEY", Short: "Print a key's name as a recipient for age",
-		Long: `Prints the recipient with which age encrypts under KEY. It holds only the name, which
-the cluster looks up for each file.
+		Long: `Prints the age recipient for KEY. The recipient contains only the key's name,
+which the cluster looks up for each file.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep file recipient alias/app > recipients.txt
@@ -102,7 +104,7 @@ the cluster looks up for each file.
 		Args: cli.Exactly("KEY"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := kms.ParseKeyRef(args[0]); err != nil {
-				return cli.UsageErrorf("%q names no key. %s", args[0], cli.KeyHelp)
+				return cli.UsageErrorf("%q is not a valid key name. %s", args[0], cli.KeyHelp)
 			}
 			data := append([]byte{recipientVersion}, args[0]...)
 			return a.printWord("recipient", plugin.EncodeRecipient(pluginName, data))
@@ -110,9 +112,10 @@ the cluster looks up for each file.
 }
 
 func (a commands) identity() *cobra.Command {
-	return &cobra.Command{Use: "identity", Short: "Print the identity that makes age ask Lockstep",
-		Long: `Prints an identity for programs that need a file of identities and lack age's
-'-j lockstep'. It is the same for everyone, and is no secret.`,
+	return &cobra.Command{Use: "identity", Short: "Print an age identity that decrypts through Lockstep",
+		Long: `Prints an age identity. Use it with programs that need an identity file because
+they lack the age option '-j lockstep'. The identity is the same for everyone,
+and is not secret.`,
 		Example: `  lockstep file identity > identity.txt
   age -d -i identity.txt -o backup.tar backup.tar.age`,
 		Args: cli.Exactly(),

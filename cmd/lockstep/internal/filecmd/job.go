@@ -57,7 +57,7 @@ func (j *job) run(ctx context.Context) error {
 	}
 	info := statOf(in)
 	if info != nil && info.IsDir() {
-		return errors.New("the input is a folder: make one file of it first, for example with tar")
+		return errors.New("the input is a folder: archive it first, for example with tar")
 	}
 	out, err := openOutput(j.out, j.app.Out, info)
 	if err != nil {

@@ -40,7 +40,7 @@ func openOutput(name string, stdout io.Writer, input fs.FileInfo) (output, error
 	case standard:
 		return stream{stdout, nil}, nil
 	case info != nil && info.IsDir() || os.IsPathSeparator(name[len(name)-1]):
-		return nil, cli.UsageErrorf("--out names the folder %s: give the name of a file", name)
+		return nil, cli.UsageErrorf("--out names the folder %s: specify a file name", name)
 	}
 	if f, err := outfile.OpenStream(name); f != nil || err != nil {
 		return stream{f, f}, err

@@ -19,11 +19,11 @@ import (
 // recipientVersion is the first byte of a recipient's data. The name of a key follows it. An identity has no data.
 const recipientVersion = 1
 
-const pluginHelp = `age runs this program to open files whose key is under a Lockstep key:
+const pluginHelp = `age runs this program to decrypt files that are protected by a Lockstep key:
 
   age -d -j lockstep backup.tar.age
 
-'lockstep file --help' has the rest.
+For details, see 'lockstep file --help'.
 `
 
 // IsPlugin reports whether the program was started under the name by which age looks for its plugin.
@@ -43,13 +43,13 @@ func RunPlugin(ctx context.Context, app *cli.App, args []string) int {
 	p.SetIO(app.In, app.Out, app.Err)
 	p.HandleRecipient(func(data []byte) (age.Recipient, error) {
 		if len(data) < 2 || data[0] != recipientVersion {
-			return nil, errors.New("this is not a recipient that 'lockstep file recipient' prints")
+			return nil, errors.New("invalid recipient: use the output of 'lockstep file recipient'")
 		}
 		return pluginKey{&clusterKey{ctx: ctx, app: app, key: string(data[1:])}}, nil
 	})
 	p.HandleIdentity(func(data []byte) (age.Identity, error) {
 		if len(data) > 0 {
-			return nil, errors.New("this is not the identity that 'lockstep file identity' prints")
+			return nil, errors.New("invalid identity: use the output of 'lockstep file identity'")
 		}
 		return pluginKey{&clusterKey{ctx: ctx, app: app}}, nil
 	})

@@ -23,8 +23,8 @@ func (j *job) checkTarget(target string) error {
 	}
 	defer f.Close()
 	if _, err := openAge(f); err != nil {
-		return fmt.Errorf("%s exists and is not an encrypted file: check --in and --out, or give --overwrite to "+
-			"destroy it", j.out)
+		return fmt.Errorf("%s exists and is not an encrypted file: check --in and --out, or use --overwrite "+
+			"to destroy it", j.out)
 	}
 	return nil
 }
@@ -34,11 +34,11 @@ func (j *job) replace(f *outfile.File) error {
 	old, err := os.Stat(j.out)
 	differs := err == nil && old.Size() > 0 && old.Size() != j.written.Load()
 	if differs && j.read.Load() == 0 && (j.overwrite || isStandard(j.in)) {
-		return errors.New("the input is empty, as when --in is missing or the program before the pipe has failed; " +
-			"if that is meant, remove the file first")
+		return errors.New("the input is empty: --in may be missing, or the program before the pipe may have failed. " +
+			"If the empty input is intended, remove the output file first")
 	}
 	if j.kept, err = f.Commit(!j.overwrite); errors.Is(err, outfile.ErrCannotKeep) {
-		return fmt.Errorf("%w: copy it elsewhere if you need it, and then give --overwrite", err)
+		return fmt.Errorf("%w: copy it elsewhere if you need it, and then use --overwrite", err)
 	}
 	return err
 }

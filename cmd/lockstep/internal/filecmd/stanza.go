@@ -94,7 +94,7 @@ func parseStanza(s *age.Stanza) (k wrappedKey, err error) {
 func checkContext(pairs map[string]string) error {
 	for name, value := range pairs {
 		if name == purposeName {
-			return fmt.Errorf("the encryption context %s is set by Lockstep: choose another name", purposeName)
+			return fmt.Errorf("the encryption context key %s is set by Lockstep: choose another name", purposeName)
 		}
 		if !utf8.ValidString(name) || !utf8.ValidString(value) {
 			return errors.New("the encryption context is not UTF-8")
@@ -132,7 +132,7 @@ func (c *clusterKey) Wrap(fileKey []byte) (_ []*age.Stanza, err error) {
 	answer, err := to.Encrypt(c.ctx, &kms.EncryptRequest{KeyID: c.key, Plaintext: fileKey,
 		EncryptionContext: withPurpose(c.context), GrantTokens: c.tokens})
 	if kms.CodeOf(err) == kms.CodeInvalidKeyUsage {
-		return nil, fmt.Errorf("files need a key of spec %s: %w", kms.SymmetricDefault, err)
+		return nil, fmt.Errorf("file encryption requires a key of spec %s: %w", kms.SymmetricDefault, err)
 	} else if err != nil {
 		return nil, err
 	}
@@ -204,7 +204,7 @@ func (c *clusterKey) unwrap(s *age.Stanza) ([]byte, error) {
 func explainRefusal(k wrappedKey, err error) error {
 	switch kms.CodeOf(err) {
 	case kms.CodeInvalidCiphertext:
-		return fmt.Errorf("the key does not open the file, whose header may have been changed: %w", err)
+		return fmt.Errorf("the key cannot decrypt the file; the file's header may have been changed: %w", err)
 	case kms.CodeIncorrectKey:
 		return fmt.Errorf("the file names the key %s: %w", k.arn, err)
 	}

@@ -50,7 +50,8 @@ func decrypt(out io.Writer, in io.Reader, key *clusterKey) error {
 	}
 	plain, err := age.Decrypt(in, key)
 	if other, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
-		return fmt.Errorf("the file is not under a Lockstep key, but for a recipient of type %.40s: open it with age",
+		return fmt.Errorf("the file is encrypted for a recipient of type %.40s, not under a Lockstep key: "+
+			"decrypt it with age",
 			other.StanzaTypes[0])
 	}
 	if key.failure != nil {
@@ -63,10 +64,10 @@ func decrypt(out io.Writer, in io.Reader, key *clusterKey) error {
 		return err
 	}
 	if e, ok := errors.AsType[*armor.Error](err); ok {
-		return fmt.Errorf("the armored text was cut short or changed, for example by blanks at the ends of its lines "+
-			"(%.120s)", e.Error())
+		return fmt.Errorf("the armored text was truncated or modified, for example by trailing spaces (%.120s)",
+			e.Error())
 	}
-	return fmt.Errorf("the file was cut short or changed (%.120s)", err.Error())
+	return fmt.Errorf("the file was truncated or modified (%.120s)", err.Error())
 }
 
 // openAge returns a reader of the binary form of an age file. For any other input it says what that seems to be.
@@ -88,13 +89,13 @@ func openAge(in io.Reader) (io.Reader, error) {
 	case bytes.HasPrefix(start, []byte(ageIntro+"v1\n")), strings.HasPrefix(ageIntro+"v1\n", string(start)):
 		return r, nil
 	case bytes.Contains(saved, []byte(armor.Header)):
-		return nil, errors.New("the file is armored, but is UTF-16 or has other text first: " +
-			"save it as UTF-8, from the BEGIN line on")
+		return nil, errors.New("the armored file is UTF-16 or has text before its BEGIN line: save it as UTF-8, " +
+			"starting with that line")
 	case bytes.HasPrefix(saved, []byte(ageIntro+"v1")), bytes.HasPrefix(start, []byte(ageIntro+"v1\r")):
-		return nil, errors.New("the file was damaged by being handled as text, as PowerShell's > and git's line " +
-			"endings do: get the original, and write files with --out or --armor")
+		return nil, errors.New("the file was damaged by a text conversion, such as PowerShell's > or git's line " +
+			"ending conversion: get the original, and write files with --out or --armor")
 	case bytes.HasPrefix(start, []byte(ageIntro)):
-		return nil, errors.New("the file has a version of age's format that this program does not know")
+		return nil, errors.New("the file uses an unsupported version of the age format")
 	}
-	return nil, errors.New("the input is not an age file; 'lockstep decrypt' opens what 'lockstep encrypt' wrote")
+	return nil, errors.New("the input is not an age file; for the output of 'lockstep encrypt', use 'lockstep decrypt'")
 }

@@ -12,9 +12,9 @@ import (
 
 func (a commands) accessKey() *cobra.Command {
 	return cli.Group("access-key", "Manage the access keys of users",
-		`An access key is the id and secret that a user signs requests with. A user can have two, to allow rotation:
+		`An access key is the ID and secret that a user signs requests with. A user can have two, to allow rotation:
 create the second, switch to it, then deactivate and delete the first. Use --root instead of a user name to
-manage the access keys of the account's root.`,
+manage the access keys of the account's root user.`,
 		a.accessKeyCreate(), a.accessKeyList(),
 		a.accessKeyStatus("activate", "Make an access key usable again", kms.AccessKeyActive),
 		cli.Grave(a.accessKeyStatus("deactivate", "Make an access key unusable until it is activated",
@@ -25,7 +25,7 @@ manage the access keys of the account's root.`,
 // userOrRootArgs adds the --root flag to cmd and declares its arguments: USER, followed by the given names. USER is
 // omitted if --root is given.
 func userOrRootArgs(cmd *cobra.Command, names ...string) {
-	root := cmd.Flags().Bool("root", false, "of the account's root instead of a user")
+	root := cmd.Flags().Bool("root", false, "manage the root user's access keys")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if *root {
 			return cli.Exactly(names...)(cmd, args)
@@ -46,7 +46,7 @@ func userOrRootInto(cmd *cobra.Command, user *string, to ...*string) func([]stri
 
 func (a commands) accessKeyCreate() *cobra.Command {
 	r := &kms.IdentityRequest{}
-	cmd := &cobra.Command{Use: "create USER", Short: "Create an access key; prints its secret, once",
+	cmd := &cobra.Command{Use: "create USER", Short: "Create an access key and print its secret once",
 		Example: "  lockstep access-key create ann\n  lockstep access-key create --root -o json"}
 	userOrRootArgs(cmd)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateAccessKey, (*client.Client).CreateAccessKey), r,
@@ -98,7 +98,7 @@ func (a commands) accessKeyDelete() *cobra.Command {
 
 func (a commands) accessKeyLastUsed() *cobra.Command {
 	r := &kms.AccessKeyRequest{}
-	cmd := &cobra.Command{Use: "last-used ACCESS-KEY-ID", Short: "Say when an access key was last used",
+	cmd := &cobra.Command{Use: "last-used ACCESS-KEY-ID", Short: "Show when an access key was last used",
 		Long:    "Shows when an access key was last used. If a node is down or was killed, its last hour of uses may be missing.",
 		Example: "  lockstep access-key last-used AKIAIOSFODNN7EXAMPLE"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetAccessKeyLastUsed, (*client.Client).GetAccessKeyLastUsed),

@@ -12,11 +12,12 @@ import (
 )
 
 func (a commands) authMount() *cobra.Command {
-	return cli.Group("auth-mount", "Say what the logins of Vault's clients mean",
-		`Vault's clients log in at auth/PATH/login, and name a role without its account.
-Every PATH works without set-up, for the roles of the operator account. An auth
-mount gives a PATH another account, one issuer, or a default role. Only the
-operator account can use these commands.`,
+	return cli.Group("auth-mount", "Configure Vault auth mounts",
+		`Vault clients log in at auth/PATH/login, and name a role without its account.
+Every PATH works without set-up, for the roles of the operator account (the
+account that administers the cluster). An auth mount sets the account, the
+allowed issuer or the default role for a PATH. Only the operator account can use
+these commands.`,
 		a.authMountPut(), a.authMountList(), a.authMountDelete())
 }
 
@@ -26,23 +27,24 @@ func authMountPath(given string) string { return strings.TrimPrefix(strings.Trim
 func (a commands) authMountPut() *cobra.Command {
 	r := &kms.PutAuthMountRequest{}
 	cmd := &cobra.Command{Use: "put PATH", Short: "Define an auth mount, or replace its definition",
-		Long: `Says what the logins at auth/PATH/login mean. It replaces the whole definition,
-so repeat the flags that should stay. Trust policies still decide who gets in.
+		Long: `Configures logins at auth/PATH/login. The entire definition is replaced, so
+repeat any flags that you want to keep. Trust policies still control access.
 
-After 'put approle', an AppRole login there gets a session, which its client can
-revoke, and no longer the access key itself.`,
+By default, a login at auth/approle with an access key returns that access key
+as the token. After 'lockstep auth-mount put approle', the login returns a
+session that the client can revoke.`,
 		Example: `  lockstep auth-mount put k8s-prod --account-id 111122223333
   lockstep auth-mount put k8s-test --role-prefix test-
   lockstep auth-mount put jwt --issuer https://gitlab.example --default-role ci`}
 	f := cmd.Flags()
 	f.StringVar(&r.AccountID, "account-id", "", "account of the roles and trust anchors (default: your own)")
-	f.StringVar(&r.Issuer, "issuer", "", "URL of the only issuer whose tokens log in here")
+	f.StringVar(&r.Issuer, "issuer", "", "URL of the only issuer that this mount accepts")
 	f.StringVar(&r.RolePrefix, "role-prefix", "", "text to put before the role's name in a login")
-	f.StringVar(&r.DefaultRole, "default-role", "", "role of a login that names none, without the prefix")
+	f.StringVar(&r.DefaultRole, "default-role", "", "role to use if a login specifies none, without the prefix")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutAuthMount, (*client.Client).PutAuthMount), r,
 		func(args []string) error {
 			if cmd.Flags().Changed("account") && r.AccountID == "" {
-				return cli.UsageErrorf("--account is for your own client certificate; the mount's is --account-id")
+				return cli.UsageErrorf("--account is for your own client certificate; for the mount, use --account-id")
 			}
 			r.Path = authMountPath(args[0])
 			return nil
@@ -71,12 +73,13 @@ func (a commands) authMountList() *cobra.Command {
 func (a commands) authMountDelete() *cobra.Command {
 	r := &kms.AuthMountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete PATH", Short: "Delete the definition of an auth mount",
-		Long: `Logins at PATH then mean the operator account again, and sessions go on. To stop
+		Long: `Deletes an auth mount. Logins at PATH then use the operator account again.
+Existing sessions remain valid. To stop
 logins, change the roles' trust policies or delete the issuer.`,
 		Example: "  lockstep auth-mount delete k8s-test"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAuthMount, (*client.Client).DeleteAuthMount), r,
 		func(args []string) error {
 			r.Path = authMountPath(args[0])
 			return nil
-		}, cli.PrintSentence(func() string { return "Logins at auth/" + r.Path + " now mean the operator account." }))
+		}, cli.PrintSentence(func() string { return "Logins at auth/" + r.Path + " now use the operator account." }))
 }

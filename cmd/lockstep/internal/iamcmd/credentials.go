@@ -38,7 +38,7 @@ func printCredentials[Request, Answer any](cmd *cobra.Command, a commands, f *cr
 		return cli.Run(cmd.Context(), a.App, call, r, table)
 	}
 	if a.WantsJSON() {
-		return cli.UsageErrorf("--export and --credential-process have a form of their own, without -o json")
+		return cli.UsageErrorf("--export and --credential-process cannot be used with -o json")
 	}
 	return cli.RunRaw(cmd.Context(), a.App, call, r, func(answer *Answer) []byte { return write(of(answer)) })
 }

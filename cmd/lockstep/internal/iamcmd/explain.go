@@ -16,24 +16,28 @@ import (
 
 func (a commands) simulate() *cobra.Command {
 	return a.simulationCommand("simulate", "Show whether a request would be allowed, and by which policy",
-		"Says whether a principal may do something, and which policy decides that. Nothing is done.", printVerdictTable)
+		"Shows whether a principal may perform an action, and which policy decides. The action is not performed.",
+		printVerdictTable)
 }
 
 func (a commands) explain() *cobra.Command {
 	return a.simulationCommand("explain", "Explain why a request would be allowed or denied",
-		"Says in sentences what 'lockstep policy simulate' says in a table.", printVerdictSentences)
+		"Shows the result of 'lockstep policy simulate' as sentences.", printVerdictSentences)
 }
 
 // simulationCommand builds a command that simulates an authorization decision and prints the verdict with the callback
 // table.
-func (a commands) simulationCommand(use, short, long string, table func(io.Writer, *kms.Verdict)) *cobra.Command {
+func (a commands) simulationCommand(use, short, long string,
+	table func(io.Writer, *kms.SimulateAnswer)) *cobra.Command {
 	r := &kms.SimulateRequest{}
 	var context []string
 	cmd := &cobra.Command{Use: use, Short: short,
-		Long: long + ` The exit status is 0 whatever the answer is.
+		Long: long + ` The exit status is 0 whether the request is allowed or denied.
 
-Condition keys have values if they are given with --context, or if they follow from the principal or the key.
-Statements that have no Sid are counted from 0.`,
+Condition keys that describe the principal or the KMS key are set automatically.
+Set other condition keys with --context. If other values could change the
+decision, the access is conditional, and the condition is shown. A statement
+without a Sid is identified by its position, starting at 0.`,
 		Example: fmt.Sprintf(`  lockstep policy %s --principal ann --action kms:Encrypt --resource alias/app
   lockstep policy %s --principal role/shop --action decrypt --resource app --context aws:SourceIp=10.0.0.1`,
 			use, use)}
@@ -41,7 +45,7 @@ Statements that have no Sid are counted from 0.`,
 	f.StringVar(&r.PrincipalARN, "principal", "", "the user or role, by name or ARN")
 	f.StringVar(&r.Action, "action", "", "action to test, such as kms:Encrypt")
 	f.StringVar(&r.Resource, "resource", "", "resource to test: a key, the name of a secret, or an ARN (default *)")
-	f.StringArrayVar(&context, "context", nil, "condition key as NAME=VALUE; repeatable, also for another value of the same key")
+	f.StringArrayVar(&context, "context", nil, "condition key as NAME=VALUE; repeat for more keys or more values")
 	_ = cmd.MarkFlagRequired("principal")
 	_ = cmd.MarkFlagRequired("action")
 	cli.Complete(cmd, "action", actions())
@@ -52,7 +56,13 @@ Statements that have no Sid are counted from 0.`,
 		}
 		r.Context, err = parseConditions(context)
 		return err
-	}, func(w io.Writer, answer *kms.SimulateAnswer) { table(w, &answer.Verdict) })
+	}, func(w io.Writer, answer *kms.SimulateAnswer) {
+		table(w, answer)
+		if answer.Access == "" {
+			a.Remark("Warning: conditional access was not checked, because the node runs a release before 5.")
+		}
+		a.warnOf(r.Action, answer.Warning)
+	})
 }
 
 // parseConditions parses NAME=VALUE flags into condition keys.
@@ -83,13 +93,20 @@ func statementLabel(v *kms.Verdict) string {
 	}
 }
 
-func printVerdictTable(w io.Writer, v *kms.Verdict) {
+func printVerdictTable(w io.Writer, answer *kms.SimulateAnswer) {
+	v := &answer.Verdict
 	cli.Pairs(w, "DECISION", v.Decision, "REASON", v.Reason)
 	cli.NonZeroPairs(w, "SOURCE", v.Source, "POLICY", v.PolicyID, "STATEMENT", statementLabel(v), "GRANT", v.GrantID)
+	cli.NonZeroPairs(w, "ACCESS", string(answer.Access), "CONDITION", answer.Condition)
 }
 
 // printVerdictSentences prints a verdict as sentences, one per line.
-func printVerdictSentences(w io.Writer, v *kms.Verdict) {
+func printVerdictSentences(w io.Writer, answer *kms.SimulateAnswer) {
+	v := &answer.Verdict
+	if answer.Access == kms.AccessConditional {
+		fmt.Fprintf(w, "Access is conditional: %s is allowed %s.\n\n", v.Action, cli.Cell(answer.Condition))
+		fmt.Fprintln(w, "For a request with only the condition keys given by --context:")
+	}
 	may := "may not"
 	if v.Decision == "allowed" {
 		may = "may"
@@ -97,6 +114,10 @@ func printVerdictSentences(w io.Writer, v *kms.Verdict) {
 	resource := v.Resource
 	if resource == "" {
 		resource = "*"
+	}
+	if v.Decision == "allowed" && answer.Access == kms.AccessNo { // The verdict covers only the action's policies.
+		fmt.Fprintf(w, "%s may not do %s on %s.\n%s\n", v.PrincipalARN, v.Action, resource, v.Reason)
+		return
 	}
 	fmt.Fprintf(w, "%s %s do %s on %s (%s).\n", v.PrincipalARN, may, v.Action, resource, v.Decision)
 	fmt.Fprintln(w, v.Reason)
@@ -110,38 +131,9 @@ func printVerdictSentences(w io.Writer, v *kms.Verdict) {
 	if decides != "" {
 		fmt.Fprintf(w, "The %s decides.\n", decides)
 	}
-}
-
-func (a commands) whoCan() *cobra.Command {
-	r := &kms.WhoCanRequest{}
-	var others []string
-	cmd := &cobra.Command{Use: "who-can KEY ACTION", Short: "List who may do something with a key, and what allows it",
-		Long: `Lists the users and roles of the account that may do ACTION with a key, and what allows it. Principals of other
-accounts that the key policy names come last: they also need permission from their own policies.
-For an action on secrets, such as read, give a secret's name as KEY; rights on its key are not judged.
-
-` + cli.KeyHelp,
-		Example: "  lockstep who-can app decrypt\n  lockstep who-can kv/shop/db read\n" +
-			"  lockstep who-can alias/app kms:ScheduleKeyDeletion -o json"}
-	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpWhoCan, callWhoCan), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID, &r.Action),
-		func(all *kms.WhoCanAnswer) (*[]kms.Verdict, *string) {
-			// The field Others lists principals outside the account. cli.List collects only the field Allowed across
-			// pages, so collect Others here.
-			others = append(others, all.Others...)
-			all.Others = others
-			return &all.Allowed, &all.NextMarker
-		},
-		func(w io.Writer, allowed []kms.Verdict) {
-			cli.Row(w, "PRINCIPAL", "SOURCE", "POLICY", "STATEMENT", "GRANT")
-			for i := range allowed {
-				v := &allowed[i]
-				cli.Row(w, v.PrincipalARN, v.Source, v.PolicyID, statementLabel(v), v.GrantID)
-			}
-			for _, other := range others {
-				cli.Row(w, other, "another account or service")
-			}
-		})
+	if answer.Access == kms.AccessNo {
+		fmt.Fprintln(w, "Access through roles was not checked: see 'lockstep access show'.")
+	}
 }
 
 var actions = sync.OnceValue(vocabulary.Actions)

@@ -18,7 +18,7 @@ type commands struct{ *cli.App }
 func Commands(a *cli.App) []*cobra.Command {
 	c := commands{a}
 	all := []*cobra.Command{c.user(), c.group(), c.role(), c.accessKey(), c.policy(), c.whoCan(), c.oidcProvider(), c.trustAnchor(), c.assumeRole(), c.getSessionToken()}
-	all = append(all, c.authMount())
+	all = append(all, c.authMount(), c.access())
 	for _, cmd := range all {
 		a.ClientFlags(cmd)
 	}

@@ -1,8 +1,6 @@
 package iamcmd
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"time"
@@ -88,22 +86,15 @@ func roleKind() *identityKind {
 // describeIdentity prints a user, group or role.
 func describeIdentity(w io.Writer, e *kms.IdentityEntry) {
 	cli.Pairs(w, "NAME", e.Name, "ID", e.ID, "ARN", e.ARN, "CREATED", e.CreatedAt)
+	cli.NonZeroPairs(w, "SUSPENDED", e.Suspended)
 	cli.NonZeroPairs(w, "DESCRIPTION", e.Description, "BOUNDARY", e.PermissionsBoundary, "LONGEST SESSION",
 		time.Duration(e.MaxSessionDuration)*time.Second,
-		"SESSIONS VALID FROM", e.SessionsValidFrom, "TAGS", cli.FormatContext(e.Tags), "TRUST POLICY",
-		compactJSON(e.AssumeRolePolicyDocument))
+		"SESSIONS VALID FROM", e.SessionsValidFrom, "TAGS", cli.FormatContext(e.Tags),
+		"CLAIM TAGS", cli.FormatContext(e.ClaimTags))
+	cli.DocumentPair(w, "TRUST POLICY", e.AssumeRolePolicyDocument)
 	if e.Logins != nil {
 		describeLogins(w, e.Logins)
 	}
-}
-
-// compactJSON removes insignificant whitespace from a JSON document.
-func compactJSON(document string) string {
-	var b bytes.Buffer
-	if json.Compact(&b, []byte(document)) != nil {
-		return document
-	}
-	return b.String()
 }
 
 func printIdentities(w io.Writer, entries []kms.IdentityEntry) {
@@ -140,14 +131,21 @@ func (a commands) deleteCommand(k *identityKind, condition string) *cobra.Comman
 	cmd := cli.Grave(&cobra.Command{Use: "delete NAME", Short: "Delete a " + k.noun,
 		Long:    "Deletes a " + k.noun + ". " + condition,
 		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.exampleName)})
-	return cli.Command(a.App, cmd, k.delete, r, cli.ArgsInto(&r.Name),
-		cli.PrintSentence(func() string { return r.Name + " is deleted." }))
+	return cli.Command(a.App, cmd, k.delete, r, cli.ArgsInto(&r.Name), func(w io.Writer, _ *kms.Empty) {
+		fmt.Fprintln(w, r.Name+" is deleted.")
+		if k.noun == "user" {
+			a.Remark("Unless the user was suspended, its sessions in roles remain valid. To end them, run " +
+				"'lockstep access suspend user/" + r.Name + " --deleted'. If the cluster is below level 5, run " +
+				"'lockstep role revoke-sessions' for each of those roles instead.")
+		}
+	})
 }
 
 func (a commands) tag(k *identityKind) *cobra.Command {
 	r := &kms.TagIdentityRequest{}
 	cmd := &cobra.Command{Use: "tag NAME TAG=VALUE...", Short: "Set tags of a " + k.noun, Args: cli.AtLeast("NAME", "TAG=VALUE"),
-		Long:    "Sets tags of a " + k.noun + "; an existing tag with the same name is replaced. Policies can depend on them.",
+		Long: "Sets tags of a " + k.noun + "; an existing tag with the same name is replaced. Policies can depend " +
+			"on tags.",
 		Example: fmt.Sprintf("  lockstep %s tag %s team=payments stage=test", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.tag, r, func(args []string) (err error) {
 		r.Name = args[0]
@@ -169,7 +167,8 @@ func (a commands) untag(k *identityKind) *cobra.Command {
 
 func (a commands) boundary(k *identityKind) *cobra.Command {
 	return cli.Group("boundary", "Manage a "+k.noun+"'s permissions boundary",
-		"A permissions boundary is a managed policy. What it does not allow, the "+k.noun+" may not do, whatever its other policies say.",
+		"A permissions boundary is a managed policy that sets the maximum permissions of a "+k.noun+", regardless "+
+			"of its other policies.",
 		a.boundaryPut(k), a.boundaryDelete(k))
 }
 
@@ -179,7 +178,9 @@ func (a commands) boundaryPut(k *identityKind) *cobra.Command {
 		Example: fmt.Sprintf("  lockstep %s boundary put %s limits", k.noun,
 			k.exampleName)}
 	return cli.Command(a.App, cmd, k.putBoundary, r, cli.ArgsInto(&r.Name, &r.PermissionsBoundary),
-		cli.PrintSentence(func() string { return r.Name + " is bounded by " + r.PermissionsBoundary + "." }))
+		cli.PrintSentence(func() string {
+			return r.Name + " now has the permissions boundary " + r.PermissionsBoundary + "."
+		}))
 }
 
 func (a commands) boundaryDelete(k *identityKind) *cobra.Command {

@@ -14,7 +14,8 @@ import (
 // policies builds the policy subcommands for users, groups or roles.
 func (a commands) policies(k *identityKind) *cobra.Command {
 	return cli.Group("policy", "Manage the policies of a "+k.noun,
-		"An inline policy belongs to one "+k.noun+"; a managed policy ('lockstep policy') is attached to any number.\nBoth say what the "+k.noun+" may do.",
+		"An inline policy belongs to one "+k.noun+"; a managed policy ('lockstep policy') can be attached to "+
+			"many.\nBoth define what the "+k.noun+" may do.",
 		a.inlinePut(k), a.inlineGet(k), a.inlineList(k), a.inlineDelete(k), a.attach(k), a.detach(k),
 		a.listAttachedCommand(k))
 }
@@ -23,7 +24,7 @@ func (a commands) inlinePut(k *identityKind) *cobra.Command {
 	r := &kms.PutInlinePolicyRequest{}
 	cmd := &cobra.Command{Use: "put NAME POLICY-NAME [FILE]", Short: "Write an inline policy of a " + k.noun,
 		Args: cli.Between(2, 3, "NAME", "POLICY-NAME", "FILE"),
-		Long: "Writes the inline policy of the name POLICY-NAME from the JSON document in FILE or on standard input.",
+		Long: "Writes the inline policy named POLICY-NAME from the JSON document in FILE or on standard input.",
 		Example: fmt.Sprintf("  lockstep %s policy put %s use-app policy.json\n  lockstep %s policy put %s use-app < policy.json",
 			k.noun, k.exampleName, k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.putInline, r, func(args []string) (err error) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -24,14 +25,16 @@ type problem struct {
 func (a commands) lint() *cobra.Command {
 	var kind string
 	cmd := &cobra.Command{Use: "lint [FILE]", Short: "Check a policy without a node", Args: cli.AtMost("FILE"),
-		Long: `Checks the policy in FILE or on standard input without asking a node. Each problem is a line FILE:LINE:COLUMN: MESSAGE.
-Errors, which a node would also reject, give exit status 1. Warnings mark likely mistakes.`,
+		Long: `Checks the policy in FILE or on standard input without asking a node. Each
+problem is printed as FILE:LINE:COLUMN: MESSAGE. Errors, which a node would also
+reject, give exit status 1. Warnings mark likely mistakes.`,
 		Example: "  lockstep policy lint policy.json\n  lockstep policy lint --kind key key-policy.json\n  lockstep policy lint --kind trust < trust.json",
 		RunE: func(_ *cobra.Command, args []string) error {
 			return a.runLint(optionalArg(args, 0), kind)
 		},
 	}
-	cmd.Flags().StringVar(&kind, "kind", "identity", "what the policy is for: key (of a key), identity (of a user, group, role or session, or a boundary) or trust (of a role)")
+	cmd.Flags().StringVar(&kind, "kind", "identity", "type of policy: key, identity (for a user, group, role, "+
+		"session or permissions boundary) or trust (for a role)")
 	cli.Complete(cmd, "kind", []string{"key", "identity", "trust"})
 	return cmd
 }
@@ -39,7 +42,7 @@ Errors, which a node would also reject, give exit status 1. Warnings mark likely
 func (a commands) runLint(file, kind string) error {
 	kinds := map[string]policy.Kind{"key": policy.KeyPolicy, "identity": policy.IdentityPolicy, "trust": policy.TrustPolicy}
 	if kinds[kind] == 0 {
-		return cli.UsageErrorf("--kind is key, identity or trust, not %q", kind)
+		return cli.UsageErrorf("--kind must be key, identity or trust, not %q", kind)
 	}
 	if err := a.CheckOutput(); err != nil {
 		return err
@@ -52,6 +55,10 @@ func (a commands) runLint(file, kind string) error {
 		file = "<stdin>"
 	}
 	problems, wrong := lintPolicy(file, kinds[kind], string(text))
+	if _, err := policy.Parse(policy.TrustPolicy, string(text)); err == nil && kinds[kind] != policy.TrustPolicy &&
+		strings.Contains(strings.ToLower(string(text)), `"sts:`) {
+		problems = append(problems, problem{file, 1, 1, "warning", "This looks like a trust policy: use --kind trust."})
+	}
 	err = a.Print(map[string][]problem{"problems": problems}, func(w io.Writer) {
 		for _, p := range problems {
 			severity := ""

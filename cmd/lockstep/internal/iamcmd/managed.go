@@ -17,9 +17,10 @@ const examplePolicyARN = "use-app"
 
 func (a commands) policy() *cobra.Command {
 	return cli.Group("policy", "Manage, check and explain policies",
-		`A managed policy is named by its ARN and can be attached to any number of users, groups and roles. It has up to five
-versions, one of which is in effect. The policies of keys are under 'lockstep key policy', those of one identity under
-'lockstep user policy' and its counterparts for groups and roles.`,
+		`A managed policy is named by its ARN and can be attached to any number of users,
+groups and roles. It has up to five versions, one of which is in effect. For key
+policies, see 'lockstep key policy'. For the policies of one identity, see
+'lockstep user policy', 'lockstep group policy' or 'lockstep role policy'.`,
 		a.policyCreate(), a.policyGet(), a.policyList(), a.policyDelete(), a.policyTag(), a.policyUntag(), a.policyEntities(),
 		cli.Group("version", "Manage the versions of a managed policy", "A managed policy has up to five versions; the default one is in effect.",
 			a.versionCreate(), a.versionGet(), a.versionList(), a.versionSetDefault(), a.versionDelete()),
@@ -62,7 +63,8 @@ func (a commands) policyGet() *cobra.Command {
 func (a commands) policyList() *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List the managed policies of the account",
-		Long:    "Lists the account's own policies. These are built in:\n\n" + describeBuiltins("  %-24s  %s\n"),
+		Long: "Lists the account's own policies. The following additional policies are built " +
+			"in:\n\n" + describeBuiltins("  %-24s  %s\n"),
 		Example: "  lockstep policy list"}
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListPolicies, (*client.Client).ListPolicies), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(),
@@ -117,7 +119,8 @@ func (a commands) policyUntag() *cobra.Command {
 func (a commands) policyEntities() *cobra.Command {
 	r := &kms.PolicyRequest{}
 	cmd := &cobra.Command{Use: "entities POLICY", Short: "List who has a managed policy",
-		Long:    "Lists the users, groups and roles that have a managed policy, as a policy or as a boundary.",
+		Long: "Lists the users, groups and roles that have a managed policy attached, or use it as a permissions " +
+			"boundary.",
 		Example: "  lockstep policy entities " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListEntitiesForPolicy,
 		(*client.Client).ListEntitiesForPolicy), r, cli.ArgsInto(&r.PolicyARN),
@@ -146,7 +149,7 @@ func (a commands) versionCreate() *cobra.Command {
 	r := &kms.CreatePolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "create POLICY [FILE]", Short: "Create a new version of a managed policy",
 		Args:    cli.Between(1, 2, "POLICY", "FILE"),
-		Long:    "Makes a version of a managed policy from the JSON document in FILE or on standard input.",
+		Long:    "Creates a version of a managed policy from the JSON document in FILE or on standard input.",
 		Example: "  lockstep policy version create " + examplePolicyARN + " policy.json --set-default --wait all"}
 	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the default version")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r,
@@ -161,7 +164,7 @@ func (a commands) versionGet() *cobra.Command {
 	r := &kms.GetPolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "get POLICY [VERSION]", Short: "Show the document of a managed policy",
 		Args: cli.Between(1, 2, "POLICY", "VERSION"),
-		Long: "Shows the document of a version of a managed policy, or of the default one.",
+		Long: "Shows the document of a managed policy. Unless you specify a version, the default version is shown.",
 		Example: "  lockstep policy version get " + examplePolicyARN +
 			" > policy.json\n  lockstep policy version get " + examplePolicyARN + " v2"}
 	return cli.DocumentCommand(a.App, cmd, cli.NewOperation(kms.OpGetPolicyVersion, (*client.Client).GetPolicyVersion),
@@ -187,7 +190,7 @@ func (a commands) versionSetDefault() *cobra.Command {
 		Example: "  lockstep policy version set-default " + examplePolicyARN + " v1 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpSetDefaultPolicyVersion,
 		(*client.Client).SetDefaultPolicyVersion), r, cli.ArgsInto(&r.PolicyARN, &r.VersionID),
-		cli.PrintSentence(func() string { return r.VersionID + " of " + r.PolicyARN + " counts." }))
+		cli.PrintSentence(func() string { return r.VersionID + " of " + r.PolicyARN + " is now the default version." }))
 }
 
 func (a commands) versionDelete() *cobra.Command {

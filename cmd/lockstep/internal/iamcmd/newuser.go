@@ -52,7 +52,7 @@ func (a commands) userCreate() *cobra.Command {
 	tagVar(cmd, &u.Tags)
 	boundaryVar(cmd, &u.PermissionsBoundary)
 	cmd.Flags().StringArrayVar(&u.policies, "policy", nil, "`policy` to attach, such as LockstepAuditor; repeatable")
-	cmd.Flags().BoolVar(&u.accessKey, "access-key", false, "create an access key too; prints its secret, once")
+	cmd.Flags().BoolVar(&u.accessKey, "access-key", false, "create an access key too and print its secret once")
 	return cli.Calls(a.WriteFlags(cmd), kms.OpCreateUser.Name)
 }
 
@@ -61,21 +61,22 @@ func (a commands) createUser(c *client.Client, ctx context.Context, u *newUser, 
 	made = &createdUser{}
 	made.UserAnswer, err = c.CreateUser(ctx, &u.CreateUserRequest, opts...)
 	if kms.CodeOf(err) == kms.CodeAlreadyExists && u.accessKey {
-		return nil, fmt.Errorf("%w; it gets an access key from 'lockstep access-key create %s'", err, u.Name)
+		return nil, fmt.Errorf("%w; to create an access key, run 'lockstep access-key create %s'", err, u.Name)
 	} else if err != nil {
 		return nil, err
 	}
 	for i, arn := range u.policies {
 		q := &kms.AttachPolicyRequest{Name: u.Name, PolicyARN: arn}
 		if err := c.AttachUserPolicy(ctx, q, a.ForStep(strconv.Itoa(i), opts)...); err != nil {
-			return nil, fmt.Errorf("the user exists, but lacks a policy and has no access key; go on with 'lockstep "+
-				"user policy attach %s %s': %w", u.Name, arn, err)
+			return nil,
+				fmt.Errorf("the user exists, but lacks a policy and has no access key; continue with 'lockstep "+
+					"user policy attach %s %s': %w", u.Name, arn, err)
 		}
 	}
 	if u.accessKey {
 		q := &kms.IdentityRequest{Name: u.Name}
 		if made.AccessKeyAnswer, err = c.CreateAccessKey(ctx, q, a.ForStep("key", opts)...); err != nil {
-			return nil, fmt.Errorf("the user exists; go on with 'lockstep access-key create %s': %w", u.Name, err)
+			return nil, fmt.Errorf("the user exists; continue with 'lockstep access-key create %s': %w", u.Name, err)
 		}
 	}
 	return made, nil

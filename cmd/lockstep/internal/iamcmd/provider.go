@@ -21,9 +21,10 @@ import (
 
 func (a commands) oidcProvider() *cobra.Command {
 	return cli.Group("oidc-provider", "Trust the tokens of OpenID Connect issuers",
-		`The tokens of an issuer, such as a cluster's or a pipeline's, can be exchanged for sessions of the roles whose trust
-policies name the issuer: 'lockstep assume-role --web-identity-token-file'. PROVIDER is the ARN or the URL without
-"https://".`,
+		`A provider is a token issuer, such as a Kubernetes cluster or a CI system. To
+exchange a token for a role session, run
+'lockstep assume-role --web-identity-token-file'. The role's trust policy must
+name the issuer. PROVIDER is the ARN or the URL without "https://".`,
 		a.oidcCreate(), a.oidcGet(), a.oidcList(), a.oidcUpdate(), a.oidcDelete(),
 		a.clientIDCommand("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ",
 			cli.NewEmptyOperation(kms.OpAddClientIDToOIDCProvider,
@@ -76,9 +77,9 @@ func (a commands) readClientSecret(file string) (kms.SensitiveString, error) {
 	defer clear(content)
 	switch secret := bytes.TrimSpace(content); {
 	case len(secret) == 0:
-		return "", errors.New("the client secret is empty: write --client-secret-file= to have none")
+		return "", errors.New("the client secret is empty: to use no secret, specify --client-secret-file=")
 	case secret[0] == '{' && json.Valid(secret):
-		return "", errors.New("the client secret's file is JSON: give only the value of its field client_secret")
+		return "", errors.New("the client secret file is JSON: provide only the value of its client_secret field")
 	default:
 		return kms.SensitiveString(secret), nil
 	}
@@ -94,9 +95,12 @@ func (a commands) oidcCreate() *cobra.Command {
   lockstep oidc-provider create https://id.example.com --client-id ui --client-secret-file - --tag lockstep:console=ui`}
 	f := cmd.Flags()
 	f.StringArrayVar(&r.ClientIDList, "client-id", nil, "audience that tokens must have, repeatable")
-	f.StringVar(&ca, "ca-file", "", "PEM file of the CA that signed the issuer's TLS certificate (default: the nodes' own roots)")
-	f.StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach, or that is no https URL")
-	f.StringArrayVar(&r.ThumbprintList, "thumbprint", nil, "SHA-1 of a certificate, kept for tools that compare it, repeatable")
+	f.StringVar(&ca, "ca-file", "",
+		"PEM file of the CA that signed the issuer's TLS certificate (default: the nodes' system CAs)")
+	f.StringVar(&keys, "jwks-file", "", "JWK Set file; needed if the issuer is unreachable from the nodes or is not "+
+		"an https URL")
+	f.StringArrayVar(&r.ThumbprintList, "thumbprint", nil, "SHA-1 of a certificate, stored only for other tools to "+
+		"read; repeatable")
 	tagVar(cmd, &r.Tags)
 	var signIn signInFlags
 	signIn.define(cmd)
@@ -148,13 +152,16 @@ func (a commands) oidcUpdate() *cobra.Command {
 	r := &kms.UpdateOIDCProviderRequest{}
 	var ca, keys string
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace an issuer's keys, CA, client secret or scopes",
-		Long: `Replaces the settings you specify, without interrupting logins. Keep the old and new keys in one file until
-the last token signed with an old key has expired. Also requires permission to delete and create the provider.`,
+		Long: `Replaces the settings you specify, without interrupting logins. To rotate the
+issuer's keys, keep the old and new keys in one file until the last token signed
+with an old key has expired. Also requires permission to delete and create the
+provider.`,
 		Example: `  lockstep oidc-provider update offline.internal --jwks-file jwks.json
   lockstep oidc-provider update k8s.internal --ca-file ca.pem
   lockstep oidc-provider update offline.internal --jwks-file=
   lockstep oidc-provider update id.example.com --client-secret-file secret.txt --scope email,profile`}
-	cmd.Flags().StringVar(&ca, "ca-file", "", "PEM file of the CA that signed the issuer's TLS certificate; empty: the nodes' own roots")
+	cmd.Flags().StringVar(&ca, "ca-file", "",
+		"PEM file of the CA that signed the issuer's TLS certificate; empty: the nodes' system CAs")
 	cmd.Flags().StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach; empty: the keys that the issuer serves")
 	var signIn signInFlags
 	signIn.define(cmd)
@@ -209,7 +216,8 @@ func (a commands) clientIDCommand(use, short, is string,
 func (a commands) oidcThumbprints() *cobra.Command {
 	r := &kms.UpdateThumbprintRequest{}
 	cmd := &cobra.Command{Use: "set-thumbprints PROVIDER THUMBPRINT...", Short: "Replace an issuer's stored thumbprints", Args: cli.AtLeast("PROVIDER", "THUMBPRINT"),
-		Long:    "Replaces the thumbprints that are kept for tools that compare them. They do not decide whether an issuer's certificate is trusted.",
+		Long: "Replaces an issuer's thumbprints. Lockstep stores them for other tools to compare, and does not " +
+			"use them to verify the issuer's certificate.",
 		Example: "  lockstep oidc-provider set-thumbprints token.actions.example 990f4193972f2becf12ddeda5237f9c952f20d9e"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUpdateOIDCThumbprint,
 		(*client.Client).UpdateOpenIDConnectProviderThumbprint), r, func(args []string) error {
@@ -243,8 +251,10 @@ func (a commands) oidcUntag() *cobra.Command {
 
 func (a commands) trustAnchor() *cobra.Command {
 	return cli.Group("trust-anchor", "Trust the client certificates of certificate authorities",
-		`A trust anchor is a certificate authority with mappings. Whoever connects with a client certificate of that authority gets the role
-of the first mapping that matches. PROVIDER is the ARN or the name.`,
+		`A trust anchor is a certificate authority with mappings from certificates to
+roles. A client with a certificate from that authority gets the role of the
+first mapping that matches. The argument PROVIDER is the trust anchor's ARN or
+name.`,
 		a.anchorCreate(), a.anchorGet(), a.anchorList(), a.anchorUpdate(), a.anchorDelete())
 }
 
@@ -264,9 +274,11 @@ func (a commands) anchorCreate() *cobra.Command {
 	var ca string
 	var mappings []string
 	cmd := &cobra.Command{Use: "create NAME", Short: "Trust a certificate authority",
-		Long: `Trusts the client certificates of a certificate authority. Each --map says which role a certificate assumes:
-role=ROLE and at least one of cn=, ou=, dns=, uri= and email=, all of which must match; * stands for any characters.
-The first matching mapping wins. A value with a comma is quoted: 'role=shop,"cn=Doe, Ann"'.`,
+		Long: `Trusts the client certificates of a certificate authority. Each --map says which
+role a certificate assumes. A mapping has role=ROLE and at least one condition:
+cn=, ou=, dns=, uri= or email=. All conditions must match, and * stands for any
+characters. The first matching mapping wins. A value with a comma is quoted:
+'role=shop,"cn=Doe, Ann"'.`,
 		Example: `  lockstep trust-anchor create office --ca-file ca.pem --map role=shop,cn=shop-*
   lockstep trust-anchor create mesh --ca-file ca.pem --map role=shop,uri=spiffe://example/shop --map role=other,ou=others`}
 	f := cmd.Flags()
@@ -339,8 +351,8 @@ func mappingParts(m *kms.CertificateMapping) []struct {
 
 func parseMapping(given string) (kms.CertificateMapping, error) {
 	var m kms.CertificateMapping
-	wrong := cli.UsageErrorf("--map is role=ROLE with at least one of cn=, ou=, dns=, uri= and email=, each once and "+
-		"separated by commas, not %q", given)
+	wrong := cli.UsageErrorf("--map must be role=ROLE with at least one of cn=, ou=, dns=, uri= and email=, each "+
+		"once and separated by commas, not %q", given)
 	parts, err := csv.NewReader(strings.NewReader(given)).Read()
 	if err != nil || len(parts) < 2 {
 		return m, wrong

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -35,24 +34,38 @@ func (a commands) roleCreate() *cobra.Command {
 	var trust string
 	var longest time.Duration
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a role",
-		Long: "Creates a role. Its trust policy says who may assume it, its other policies what it may do then.",
-		Example: `  lockstep role create shop --trust trust.json
+		Long: `Creates a role. Its trust policy says who may assume it, and its other policies
+say what it may do. --issuer and --subject generate a trust policy that accepts
+the issuer's tokens for those subjects. Tokens must have one of the provider's
+current audiences. For any other trust policy, use --trust.
+
+--claim-tag copies a claim into a session tag, which policies can use as
+${aws:PrincipalTag/TAG}. Name a nested claim with a JSON pointer. A login fails
+if the claim is missing, is a list, or contains a slash or wildcard.`,
+		Example: `  lockstep role create build --issuer https://gitlab.com --subject 'project_path:acme/shop:*'
+  lockstep role create pods --issuer https://k8s.internal --subject '*' --claim-tag ns=/kubernetes.io/namespace
   lockstep role create ci --trust trust.json --max-session 2h --description "pipelines"`}
 	f := cmd.Flags()
 	f.StringVar(&trust, "trust", "", "JSON file with the trust policy, - for standard input")
 	f.StringVar(&r.Description, "description", "", "what the role is for")
-	f.DurationVar(&longest, "max-session", 0, "how long a session lasts at most, 1h to 12h (default 1h)")
+	f.DurationVar(&longest, "max-session", 0, "maximum session duration, 1h to 12h (default 1h)")
 	pathVar(cmd, &r.Path)
 	tagVar(cmd, &r.Tags)
 	boundaryVar(cmd, &r.PermissionsBoundary)
-	_ = cmd.MarkFlagRequired("trust")
+	var web trustFlags
+	web.define(cmd)
+	claimTags := claimTagFlag(cmd)
+	cmd.MarkFlagsOneRequired("trust", "issuer")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateRole, (*client.Client).CreateRole), r,
 		func(args []string) (err error) {
 			r.Name = args[0]
 			if r.MaxSessionDuration, err = flagSeconds(cmd, "max-session", longest); err != nil {
 				return err
 			}
-			r.AssumeRolePolicyDocument, err = a.ReadPolicyFor(policy.TrustPolicy, trust)
+			if r.ClaimTags, err = parseClaimTags(*claimTags); err != nil {
+				return err
+			}
+			r.AssumeRolePolicyDocument, err = a.readTrust(cmd.Context(), web, trust)
 			return err
 		}, describeRole)
 }
@@ -63,7 +76,7 @@ func flagSeconds(cmd *cobra.Command, flag string, d time.Duration) (*int, error)
 		return nil, nil
 	}
 	if d%time.Second != 0 {
-		return nil, cli.UsageErrorf("--%s is a number of whole seconds, not %s", flag, d)
+		return nil, cli.UsageErrorf("--%s must be a whole number of seconds, not %s", flag, d)
 	}
 	n := int(d / time.Second)
 	return &n, nil
@@ -71,30 +84,42 @@ func flagSeconds(cmd *cobra.Command, flag string, d time.Duration) (*int, error)
 
 func (a commands) roleUpdate() *cobra.Command {
 	r := &kms.UpdateRoleRequest{}
-	cmd := &cobra.Command{Use: "update NAME", Short: "Change a role's description, its sessions or its logins",
-		Long: `Changes the settings that are named; 0 or an empty text takes one away. With
---token-ttl, Vault's clients get tokens that they can renew, and no other
-session of the role lasts longer than that.`,
+	cmd := &cobra.Command{Use: "update NAME", Short: "Change a role's description, session or login settings",
+		Long: `Changes the specified settings. To clear a setting, use 0 or an empty string.
+--claim-tag replaces all claim tags; existing sessions keep their tags.
+
+--token-ttl sets the lifetime of Vault tokens, and limits the duration of the
+role's other sessions. Renewal extends a token only if the role also has a
+longer --token-max-ttl, or --token-periodic.`,
 		Example: `  lockstep role update shop --max-session 4h
   lockstep role update shop --description=
   lockstep role update ci --role-id ci --token-ttl 20m --token-max-ttl 4h`}
 	f := cmd.Flags()
 	o := &optionalFlags{cmd: cmd}
 	optional(o, &r.Description, f.String, "description", "what the role is for")
-	o.seconds(&r.MaxSessionDuration, "max-session", "how long a session lasts at most, 1h to 12h")
+	o.seconds(&r.MaxSessionDuration, "max-session", "maximum session duration, 1h to 12h")
 	optional(o, &r.RoleID, f.String, "role-id", "role_id of AppRole logins")
-	o.seconds(&r.SecretIDTTL, "secret-id-ttl", "how long a new secret id lasts at most")
-	optional(o, &r.SecretIDUses, f.Int, "secret-id-uses", "most logins with a new secret id")
-	o.seconds(&r.TokenTTL, "token-ttl", "how long a token lasts until it is renewed")
-	o.seconds(&r.TokenMaxTTL, "token-max-ttl", "age up to which a token can be renewed")
-	optional(o, &r.TokenPeriodic, f.Bool, "token-periodic", "renew by --token-ttl, without end by default")
+	o.seconds(&r.SecretIDTTL, "secret-id-ttl", "maximum lifetime of a new secret ID")
+	optional(o, &r.SecretIDUses, f.Int, "secret-id-uses", "maximum number of logins with a new secret ID")
+	o.seconds(&r.TokenTTL, "token-ttl", "lifetime of a new token")
+	o.seconds(&r.TokenMaxTTL, "token-max-ttl", "lifetime with renewals (default --token-ttl)")
+	optional(o, &r.TokenPeriodic, f.Bool, "token-periodic",
+		"each renewal lasts --token-ttl; no maximum lifetime by default")
 	optional(o, &r.TokenUses, f.Int, "token-uses", "number of requests that a token may make")
-	optional(o, &r.AnyAZP, f.Bool, "any-azp", "accept JWTs whose azp is no client id of the issuer")
-	o.seconds(&r.ClockLeeway, "clock-leeway", "how far a JWT's times may be off (default 5m)")
-	cmd.MarkFlagsOneRequired(o.names...)
+	optional(o, &r.AnyAZP, f.Bool, "any-azp", "accept JWTs whose azp is not a client ID of the issuer")
+	o.seconds(&r.ClockLeeway, "clock-leeway", "allowed clock skew for JWTs (default 5m)")
+	claimTags := claimTagFlag(cmd)
+	cmd.MarkFlagsOneRequired(append(o.names, "claim-tag")...)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateRole, (*client.Client).UpdateRole), r,
 		func(args []string) error {
 			r.Name = args[0]
+			mapping, err := parseClaimTags(*claimTags)
+			if err != nil {
+				return err
+			}
+			if mapping != nil {
+				r.ClaimTags = &mapping
+			}
 			return o.read()
 		}, describeRole)
 }
@@ -102,13 +127,17 @@ session of the role lasts longer than that.`,
 func (a commands) roleTrust() *cobra.Command {
 	r := &kms.UpdateAssumeRolePolicyRequest{}
 	cmd := &cobra.Command{Use: "trust NAME [FILE]", Short: "Replace a role's trust policy", Args: cli.Between(1, 2, "NAME", "FILE"),
-		Long: `Replaces a role's trust policy, which says who may assume it, by the JSON document in FILE or on standard input.
+		Long: `Replaces a role's trust policy, which defines who may assume it, with the JSON document in FILE or
+on standard input.
+With --issuer and --subject, it writes the policy as 'lockstep role create' does.
 Existing sessions stay valid; 'lockstep role revoke-sessions' ends them.`,
 		Example: "  lockstep role trust shop trust.json --wait all\n  lockstep role trust shop < trust.json"}
+	var web trustFlags
+	web.define(cmd)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAssumeRolePolicy,
 		(*client.Client).UpdateAssumeRolePolicy), r, func(args []string) (err error) {
 		r.Name = args[0]
-		r.PolicyDocument, err = a.ReadPolicyFor(policy.TrustPolicy, optionalArg(args, 1))
+		r.PolicyDocument, err = a.readTrust(cmd.Context(), web, optionalArg(args, 1))
 		return err
 	}, describeRole)
 }
@@ -129,7 +158,7 @@ func (a commands) revokeSessions() *cobra.Command {
 			}
 			at, err := time.Parse(time.RFC3339, before)
 			if err != nil {
-				return cli.UsageErrorf("--before is a time such as 2027-01-31T12:00:00Z, not %q", before)
+				return cli.UsageErrorf("--before must be a time such as 2027-01-31T12:00:00Z, not %q", before)
 			}
 			at = at.UTC()
 			r.Before = &at

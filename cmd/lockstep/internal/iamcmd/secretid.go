@@ -2,13 +2,16 @@ package iamcmd
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/envfile"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -56,17 +59,17 @@ func describeLogins(w io.Writer, l *kms.RoleLogins) {
 }
 
 func (a commands) secretID() *cobra.Command {
-	return cli.Group("secret-id", "Manage the secret ids of AppRole logins",
-		`Vault's clients log in at auth/PATH/login with a role id and a secret id. The
-role needs 'lockstep role update --role-id', and a trust policy that allows
-sts:AssumeRoleWithWebIdentity to the principal {"Federated": "auth/PATH"}.`,
+	return cli.Group("secret-id", "Manage the secret IDs of AppRole logins",
+		`Vault clients log in at auth/PATH/login with a role ID and a secret ID. The role
+ID is set with 'lockstep role update --role-id'. The role's trust policy must
+allow sts:AssumeRoleWithWebIdentity to the principal {"Federated": "auth/PATH"}.`,
 		a.secretIDCreate(), a.secretIDImport(), a.secretIDList(), a.secretIDDelete())
 }
 
 func secretIDLimits(cmd *cobra.Command, lifetime, uses **int) *optionalFlags {
 	o := &optionalFlags{cmd: cmd}
-	o.seconds(lifetime, "ttl", "how long it lasts (default and at most: the role's)")
-	optional(o, uses, cmd.Flags().Int, "uses", "number of logins (default and at most: the role's)")
+	o.seconds(lifetime, "ttl", "lifetime (default and maximum: the role's setting)")
+	optional(o, uses, cmd.Flags().Int, "uses", "number of logins (default and maximum: the role's setting)")
 	return o
 }
 
@@ -78,7 +81,7 @@ func describeSecretID(w io.Writer, answer *kms.SecretIDAnswer) {
 
 func (a commands) secretIDCreate() *cobra.Command {
 	r := &kms.CreateSecretIDRequest{}
-	cmd := &cobra.Command{Use: "create NAME", Short: "Issue a secret id; prints it, once",
+	cmd := &cobra.Command{Use: "create NAME", Short: "Issue a secret ID and print it once",
 		Example: "  lockstep role secret-id create jenkins --ttl 10m --uses 1"}
 	limits := secretIDLimits(cmd, &r.Lifetime, &r.Uses)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateSecretID, (*client.Client).CreateSecretID), r,
@@ -90,10 +93,12 @@ func (a commands) secretIDCreate() *cobra.Command {
 
 func (a commands) secretIDImport() *cobra.Command {
 	r := &kms.ImportSecretIDRequest{}
-	cmd := &cobra.Command{Use: "import NAME [FILE]", Short: "Register a secret id that programs have already",
+	cmd := &cobra.Command{Use: "import NAME [FILE]", Short: "Register an existing secret ID",
 		Args: cli.Between(1, 2, "NAME", "FILE"),
-		Long: `Registers the secret id in FILE or on standard input. Its lifetime and its uses
-count from now, so give --ttl and --uses if it has less left in Vault.`,
+		Long: `Registers the secret ID in FILE or on standard input. Its lifetime and use count
+restart, so set --ttl and --uses to the time and uses that remain in Vault.
+
+From a .env file, the command reads the variable whose name ends in SECRET_ID.`,
 		Example: "  lockstep role secret-id import jenkins /etc/jenkins/secret-id"}
 	limits := secretIDLimits(cmd, &r.Lifetime, &r.Uses)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpImportSecretID, (*client.Client).ImportSecretID), r,
@@ -104,14 +109,43 @@ count from now, so give --ttl and --uses if it has less left in Vault.`,
 			}
 			defer clear(secret)
 			r.Name = args[0]
-			r.SecretID = kms.SensitiveString(bytes.TrimSpace(secret))
+			if r.SecretID, err = a.secretIDIn(secret); err != nil {
+				return err
+			}
 			return limits.read()
 		}, describeSecretID)
 }
 
+var secretIDAssignment = regexp.MustCompile(`(?i)secret[_-]?id[ \t]*=`)
+
+// secretIDIn returns the secret id in a file. An id may contain "=", so only the variable's name marks a .env file.
+func (a commands) secretIDIn(file []byte) (kms.SensitiveString, error) {
+	variables, err := envfile.Parse(file)
+	if !secretIDAssignment.Match(file) {
+		id := bytes.TrimSpace(file)
+		if bytes.ContainsAny(bytes.TrimRight(id, "="), "=\n") {
+			a.Remark("Warning: the whole input is now the secret ID. In a .env file, name the variable SECRET_ID.")
+		}
+		return kms.SensitiveString(id), nil
+	}
+	if err != nil {
+		return "", err
+	}
+	var ids []kms.SensitiveString
+	for name, value := range variables {
+		if value != "" && secretIDAssignment.MatchString(name+"=") {
+			ids = append(ids, kms.SensitiveString(value))
+		}
+	}
+	if len(ids) != 1 {
+		return "", errors.New("the input must set exactly one variable whose name ends in SECRET_ID")
+	}
+	return ids[0], nil
+}
+
 func (a commands) secretIDList() *cobra.Command {
 	r := &kms.ListSecretIDsRequest{}
-	cmd := &cobra.Command{Use: "list NAME", Short: "List the secret ids of a role that still work",
+	cmd := &cobra.Command{Use: "list NAME", Short: "List the valid secret IDs of a role",
 		Example: "  lockstep role secret-id list jenkins"}
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListSecretIDs, (*client.Client).ListSecretIDs), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.Name),
@@ -133,8 +167,8 @@ func (a commands) secretIDList() *cobra.Command {
 
 func (a commands) secretIDDelete() *cobra.Command {
 	r := &kms.DeleteSecretIDRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete NAME ACCESSOR", Short: "Delete a secret id",
-		Long:    "Ends a secret id. Its tokens go on; 'lockstep role revoke-sessions' ends them.",
+	cmd := cli.Grave(&cobra.Command{Use: "delete NAME ACCESSOR", Short: "Delete a secret ID",
+		Long:    "Deletes a secret ID. Its tokens remain valid; to revoke them, run 'lockstep role revoke-sessions'.",
 		Example: "  lockstep role secret-id delete jenkins 5f0c2d1e-7a41-93be-0c55-d2a7e4b19f60"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretID, (*client.Client).DeleteSecretID), r,
 		cli.ArgsInto(&r.Name, &r.Accessor), cli.PrintSentence(func() string { return r.Accessor + " is deleted." }))

@@ -32,7 +32,7 @@ the certificate is mapped to, and the session has the certificate's serial numbe
 
 Session policies (--policy-file, --policy-arn) narrow what the session may do. With --export the credentials are
 printed as lines that a POSIX shell evaluates: eval "$(lockstep assume-role ROLE --session-name NAME --export)".
-With --credential-process they are printed for AWS's clients, which run the command from their configuration file:
+With --credential-process they are printed for AWS clients, which run the command from their configuration file:
 credential_process = lockstep assume-role ROLE --session-name NAME --credential-process`,
 		Example: `  lockstep assume-role arn:aws:iam::111122223333:role/shop --session-name ann
   lockstep assume-role arn:aws:iam::111122223333:role/shop --session-name ann --duration 15m --policy-file narrow.json
@@ -45,14 +45,14 @@ credential_process = lockstep assume-role ROLE --session-name NAME --credential-
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.request.RoleSessionName, "session-name", "",
-		"what the session is called in its ARN and in the audit log; needed without a client certificate")
-	f.DurationVar(&o.duration, "duration", 0, "how long it lasts, from 15m to the role's longest session (default 1h)")
+		"session name for the ARN and the audit log; required without a client certificate")
+	f.DurationVar(&o.duration, "duration", 0, "lifetime, from 15m to the role's maximum (default 1h)")
 	f.StringVar(&o.policyFile, "policy-file", "", "JSON file with a session policy, - for standard input")
 	f.StringArrayVar(&o.request.PolicyARNs, "policy-arn", nil, "managed policy as session policy, repeatable")
 	tagVar(cmd, &o.request.Tags)
 	f.StringArrayVar(&o.request.TransitiveTagKeys, "transitive-tag", nil,
 		"key of a --tag that chained sessions inherit, repeatable")
-	f.StringVar(&o.request.ExternalID, "external-id", "", "the external id that the trust policy asks for")
+	f.StringVar(&o.request.ExternalID, "external-id", "", "the external ID that the trust policy asks for")
 	f.StringVar(&o.tokenFile, "web-identity-token-file", "", "file with the token of an OpenID Connect issuer, - for standard input")
 	o.format = credentialFormatFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("web-identity-token-file", "tag")
@@ -83,7 +83,8 @@ cannot manage identities. They expire early if the access key or its user is dis
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&duration, "duration", 0, "how long it lasts, from 15m to 36h (default 12h); at most 1h for a root")
+	cmd.Flags().DurationVar(&duration, "duration", 0,
+		"lifetime, from 15m to 36h (default 12h); at most 1h for the root user")
 	f = credentialFormatFlags(cmd)
 	return cli.Calls(cmd, kms.OpGetSessionToken.Name)
 }

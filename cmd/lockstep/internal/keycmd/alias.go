@@ -11,7 +11,8 @@ import (
 )
 
 func (a commands) alias() *cobra.Command {
-	return cli.Group("alias", "Give keys other names", "An alias is a second, movable name of a key: alias/NAME.",
+	return cli.Group("alias", "Manage key aliases",
+		"An alias is a name for a key, in the form alias/NAME. You can point it to another key later.",
 		a.aliasCreate(), a.aliasUpdate(), a.aliasDelete(), a.aliasList())
 }
 
@@ -41,7 +42,7 @@ func (a commands) aliasArgs(cmd *cobra.Command, alias, target *string) func([]st
 
 func (a commands) aliasDelete() *cobra.Command {
 	r := &kms.DeleteAliasRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete alias/NAME", Short: "Delete an alias; its key stays",
+	cmd := cli.Grave(&cobra.Command{Use: "delete alias/NAME", Short: "Delete an alias without deleting its key",
 		Example: "  lockstep alias delete alias/app"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAlias, (*client.Client).DeleteAlias), r,
 		cli.ArgsInto(&r.AliasName),

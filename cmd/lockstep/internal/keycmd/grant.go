@@ -13,7 +13,8 @@ import (
 
 func (a commands) grant() *cobra.Command {
 	return cli.Group("grant", "Manage grants, which give access in addition to a key's policy",
-		"A grant lets one principal do some operations with one key until it is retired or revoked.\n\n"+cli.KeyHelp,
+		"A grant lets one principal perform specific operations with one key until it is retired or "+
+			"revoked.\n\n"+cli.KeyHelp,
 		a.grantCreate(), a.grantList(), a.grantListRetirable(), a.grantRetire(), a.grantRevoke())
 }
 
@@ -22,8 +23,8 @@ func (a commands) grantCreate() *cobra.Command {
 	var operations, equals, subset []string
 	cmd := &cobra.Command{
 		Use: "create KEY", Short: "Let a principal use a key", Args: cli.Exactly("KEY"),
-		Long: `Lets a principal use a key. With a --name, repeating the command makes no second grant. The answer
-holds a token: whoever gives it with --grant-token can use the grant at once.
+		Long: `Lets a principal use a key. With --name, repeating the command does not create a duplicate grant.
+The output includes a grant token. Pass it with --grant-token to use the grant immediately.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep grant create alias/app --grantee arn:aws:iam::111122223333:user/ann --operation Encrypt --operation Decrypt
@@ -51,12 +52,13 @@ holds a token: whoever gives it with --grant-token can use the grant at once.
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.GranteePrincipal, "grantee", "", "ARN of the principal that may use the key")
-	f.StringSliceVar(&operations, "operation", nil, "what it may do, as AWS KMS spells it, repeatable")
+	f.StringSliceVar(&operations, "operation", nil, "AWS KMS operation to allow, repeatable")
 	cli.Complete(cmd, "operation", kms.GrantOperations)
 	f.StringVar(&r.RetiringPrincipal, "retiring", "", "ARN of a principal that may retire the grant")
-	f.StringVar(&r.Name, "name", "", "name, so that repeating the command makes no other grant")
+	f.StringVar(&r.Name, "name", "", "grant name; prevents duplicates when the command is repeated")
 	f.StringArrayVar(&equals, "context-equals", nil, "only with exactly this encryption context, NAME=VALUE, repeatable")
-	f.StringArrayVar(&subset, "context-subset", nil, "only with an encryption context that has this, NAME=VALUE, repeatable")
+	f.StringArrayVar(&subset, "context-subset", nil,
+		"only with an encryption context that includes this pair, NAME=VALUE, repeatable")
 	_ = cmd.MarkFlagRequired("grantee")
 	_ = cmd.MarkFlagRequired("operation")
 	cli.GrantTokenVar(cmd, &r.GrantTokens)
@@ -86,8 +88,8 @@ func (a commands) grantList() *cobra.Command {
 	r := &kms.ListGrantsRequest{}
 	cmd := &cobra.Command{Use: "list KEY", Short: "List the grants of a key",
 		Example: "  lockstep grant list alias/app\n  lockstep grant list alias/app --grantee arn:aws:iam::111122223333:user/ann -o json"}
-	cmd.Flags().StringVar(&r.GrantID, "id", "", "only the grant of this id")
-	cmd.Flags().StringVar(&r.GranteePrincipal, "grantee", "", "only grants to the principal of this ARN")
+	cmd.Flags().StringVar(&r.GrantID, "id", "", "only the grant with this ID")
+	cmd.Flags().StringVar(&r.GranteePrincipal, "grantee", "", "only grants to the principal with this ARN")
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListGrants, (*client.Client).ListGrants), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID), grantsAndMarker, printGrants)
 }
@@ -106,13 +108,14 @@ func (a commands) grantListRetirable() *cobra.Command {
 func (a commands) grantRetire() *cobra.Command {
 	r := &kms.RetireGrantRequest{}
 	cmd := cli.Grave(&cobra.Command{
-		Use: "retire", Short: "End a grant that you hold or may retire", Args: cobra.NoArgs,
-		Long: "Ends a grant, named by its token or by the key's ARN and the grant's id. The principal that was named to retire it may do so, and its grantee if it allows RetireGrant.",
+		Use: "retire", Short: "Retire a grant as its grantee or retiring principal", Args: cobra.NoArgs,
+		Long: "Retires a grant, identified by its token or by the key ARN and grant ID. The retiring principal can " +
+			"do this. So can the grantee, if the grant allows RetireGrant.",
 		Example: `  lockstep grant retire --token AQpAM2RhZ...
   lockstep grant retire --key arn:aws:kms:us-east-1:000000000000:key/0b2c... --id 5f0e...`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if (r.GrantToken != "") == (r.KeyID != "" || r.GrantID != "") || (r.KeyID != "") != (r.GrantID != "") {
-				return cli.UsageErrorf("a grant is named by --token, or by --key and --id")
+				return cli.UsageErrorf("specify the grant with --token, or with --key and --id")
 			}
 			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).RetireGrant), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintln(w, "The grant is retired.") })
@@ -121,15 +124,16 @@ func (a commands) grantRetire() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&r.GrantToken, "token", "", "the grant's token")
 	f.StringVar(&r.KeyID, "key", "", "ARN of the key, with --id")
-	f.StringVar(&r.GrantID, "id", "", "the grant's id, with --key")
+	f.StringVar(&r.GrantID, "id", "", "the grant ID, with --key")
 	cli.DryRunVar(cmd, &r.DryRun)
 	return cli.Calls(a.WriteFlags(cmd), "RetireGrant")
 }
 
 func (a commands) grantRevoke() *cobra.Command {
 	r := &kms.RevokeGrantRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "revoke KEY GRANT-ID", Short: "End a grant of a key",
-		Long:    "Ends a grant of a key. Requires kms:RevokeGrant. Grantees and retiring principals use 'lockstep grant retire'.\n\n" + cli.KeyHelp,
+	cmd := cli.Grave(&cobra.Command{Use: "revoke KEY GRANT-ID", Short: "Revoke a grant",
+		Long: "Revokes a grant. Requires kms:RevokeGrant. Grantees and retiring principals use 'lockstep grant " +
+			"retire'.\n\n" + cli.KeyHelp,
 		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"})
 	cli.DryRunVar(cmd, &r.DryRun)
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpRevokeGrant, (*client.Client).RevokeGrant), r,

@@ -100,14 +100,15 @@ func parsePKCS8(k pkcs8, der []byte) (_ keyFile, err error) {
 			return keyFile{}, errExplicit
 		}
 		if spec = curveSpecs[curve.String()]; spec == "" {
-			return keyFile{}, fmt.Errorf("the file holds a key on the elliptic curve %.40s; Lockstep has P-256, "+
-				"P-384, P-521, secp256k1 and Ed25519", curve.String())
+			return keyFile{},
+				fmt.Errorf("the file contains a key on the elliptic curve %.40s; Lockstep supports P-256, "+
+					"P-384, P-521, secp256k1 and Ed25519", curve.String())
 		}
 	case algorithmsWithoutSpec[algorithm.String()] != "":
 		return keyFile{}, errNoSpec(algorithmsWithoutSpec[algorithm.String()])
 	default:
-		return keyFile{}, fmt.Errorf("the file holds a private key of the algorithm %.40s; RSA and elliptic curve "+
-			"keys can be imported", algorithm.String())
+		return keyFile{}, fmt.Errorf("the file contains a private key for the algorithm %.40s; only RSA and elliptic "+
+			"curve keys can be imported", algorithm.String())
 	}
 	if der == nil {
 		der, err = asn1.Marshal(k)
@@ -124,7 +125,7 @@ func parseRSA(der []byte) (keyFile, error) {
 	case len(k.OtherPrimes) > 0:
 		return keyFile{}, errPrimes(2 + len(k.OtherPrimes))
 	case rsaSpecs[k.N.BitLen()] == "":
-		return keyFile{}, fmt.Errorf("the file holds an RSA key of %d bits; Lockstep has 2048, 3072 and 4096",
+		return keyFile{}, fmt.Errorf("the file contains an RSA key of %d bits; Lockstep supports 2048, 3072 and 4096",
 			k.N.BitLen())
 	}
 	algorithm := pkix.AlgorithmIdentifier{Algorithm: oidRSA, Parameters: asn1.NullRawValue}
@@ -133,8 +134,8 @@ func parseRSA(der []byte) (keyFile, error) {
 }
 
 func errPrimes(n int) error {
-	return fmt.Errorf("the file holds an RSA key of %d primes; Lockstep takes keys of two, and no conversion exists: "+
-		"use another key", n)
+	return fmt.Errorf("the file contains an RSA key with %d primes; Lockstep supports only two-prime keys, and no "+
+		"conversion exists: use another key", n)
 }
 
 func nameOtherDER(der []byte) error {
@@ -142,7 +143,7 @@ func nameOtherDER(der []byte) error {
 		return errCertificate
 	}
 	if _, err := x509.ParseCertificateRequest(der); err == nil {
-		return errors.New("the file holds a certificate request and no private key")
+		return errors.New("the file contains a certificate request and no private key")
 	}
 	_, err := x509.ParsePKCS1PublicKey(der)
 	if _, ok := decode[publicKeyInfo](der); ok || err == nil && len(der) > maxRawBytes {
@@ -169,7 +170,7 @@ func nameOtherBinary(file []byte) error {
 	case begins("\x30\x80\x02\x01\x03"): // BER with an open length
 		return errPKCS12
 	case begins("\x30\x81"), begins("\x30\x82"):
-		return errors.New("the file begins like DER, but is cut short or has more bytes after its end: copy it again")
+		return errors.New("the file looks like DER, but is truncated or has trailing data: copy it again")
 	case begins("\xfe\xed\xfe\xed"), begins("\xce\xce\xce\xce"):
 		return errors.New("the file is a Java key store: export the key as PKCS #12, and import that")
 	}

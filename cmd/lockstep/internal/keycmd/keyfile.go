@@ -28,7 +28,8 @@ type keyFile struct {
 func (k keyFile) checkSize() error {
 	const minRawBytes = 28 // of HMAC_224
 	if n := len(k.material); k.spec == "" && (n < minRawBytes || n > maxRawBytes) {
-		return fmt.Errorf("the file holds %s and no private key in PEM, DER, OpenSSH's format or JWK; a symmetric key "+
+		return fmt.Errorf("the file contains %s and no private key in PEM, DER, OpenSSH format or JWK; a symmetric "+
+			"key "+
 			"has %d bytes, and an HMAC key %d to %d", text.Count(n, "byte"), symmetricBytes, minRawBytes, maxRawBytes)
 	}
 	return nil
@@ -66,7 +67,7 @@ type conversion struct {
 func (c conversion) Error() string { return c.advise("FILE", "lockstep key import KEY --material") }
 
 func (c conversion) advise(file, importCommand string) string {
-	return fmt.Sprintf("the file holds %s; this imports it and leaves the file as it is: %s", c.form,
+	return fmt.Sprintf("the file contains %s; to import it without changing the file, run: %s", c.form,
 		strings.NewReplacer("FILE", file, "IMPORT", importCommand).Replace(c.command))
 }
 
@@ -85,9 +86,9 @@ var (
 		`(t=$(mktemp) && trap 'rm -f "$t"' EXIT && trap exit INT && cat FILE > "$t" && ` +
 			`ssh-keygen -p -N '' -f "$t" >&2 && IMPORT "$t")`}
 
-	errCertificate = errors.New("the file holds a certificate and no private key")
-	errPublicKey   = errors.New("the file holds a public key, not a private key")
-	errDamagedKey  = errors.New("the file holds a private key that is damaged: copy it again")
+	errCertificate = errors.New("the file contains a certificate and no private key")
+	errPublicKey   = errors.New("the file contains a public key, not a private key")
+	errDamagedKey  = errors.New("the file contains a private key that is damaged: copy it again")
 )
 
 func throughPuttygen(form string) conversion {
@@ -95,7 +96,7 @@ func throughPuttygen(form string) conversion {
 }
 
 func errNoSpec(what string) error {
-	return fmt.Errorf("the file holds %s, for which Lockstep has no key spec", what)
+	return fmt.Errorf("the file contains %s, for which Lockstep has no key spec", what)
 }
 
 // parseText reads the forms that are text, in any encoding that an editor may have given them.
@@ -111,7 +112,7 @@ func parseText(file []byte) (keyFile, error) {
 	has := func(s string) bool { return bytes.Contains(content, []byte(s)) }
 	switch {
 	case has("-----BEGIN PGP "):
-		return keyFile{}, errors.New("the file holds an OpenPGP key or message, which Lockstep does not read")
+		return keyFile{}, errors.New("the file contains an OpenPGP key or message, which Lockstep does not read")
 	case has("-----BEGIN "):
 		return parsePEM(file, content)
 	case has("PuTTY-User-Key-File-"):
@@ -145,7 +146,7 @@ func parseBase64(content []byte) (keyFile, error) {
 		k, err = parseDER(decoded)
 	}
 	if c, ok := errors.AsType[conversion](err); ok {
-		return k, fmt.Errorf("the file holds base64 of %s; decode it into a new file, and import that", c.form)
+		return k, fmt.Errorf("the file contains base64 of %s; decode it into a new file, and import that", c.form)
 	}
 	return k, err
 }
@@ -173,15 +174,16 @@ func parsePEM(file, blocks []byte) (keyFile, error) {
 		case strings.HasSuffix(kind, "PUBLIC KEY"):
 			other = errPublicKey
 		case other == nil:
-			other = fmt.Errorf("the file holds a PEM block of type %.40q and no private key that Lockstep reads", kind)
+			other = fmt.Errorf("the file contains a PEM block of type %.40q and no private key that Lockstep "+
+				"reads", kind)
 		}
 	}
 	if _, err := text.StrictPEM(file); err != nil && bytes.Count(blocks, []byte("\n")) > 0 {
 		return keyFile{}, fmt.Errorf("the file %w", err)
 	}
 	if other == nil {
-		other = errors.New("the file holds PEM that has lost its line breaks, or that stands inside other text " +
-			"such as JSON: the BEGIN and END lines must be lines of their own")
+		other = errors.New("the file contains PEM that has lost its line breaks, or that is embedded in other text " +
+			"such as JSON: the BEGIN and END lines must be on separate lines")
 	}
 	return keyFile{}, other
 }
@@ -207,7 +209,8 @@ func parseOpenSSH(content []byte) (keyFile, error) {
 	}
 	switch t := public.Type; {
 	case strings.HasPrefix(t, "sk-"):
-		return keyFile{}, errors.New("the file holds only the handle of a key that never leaves its FIDO security key")
+		return keyFile{},
+			errors.New("the file contains only the handle of a key that never leaves its FIDO security key")
 	case t != ssh.KeyAlgoRSA && t != ssh.KeyAlgoED25519 && !strings.HasPrefix(t, "ecdsa-sha2-nistp"):
 		return keyFile{}, errNoSpec(fmt.Sprintf("an OpenSSH key of type %.40q", t))
 	case header.Cipher != "none":
@@ -241,7 +244,7 @@ func parseJWK(content []byte) (keyFile, error) {
 		return keyFile{}, errDamagedKey
 	}
 	if len(members.Keys) > 1 {
-		return keyFile{}, fmt.Errorf("the file holds a set of %d JSON Web Keys: give one of them", len(members.Keys))
+		return keyFile{}, fmt.Errorf("the file contains a set of %d JSON Web Keys: give one of them", len(members.Keys))
 	}
 	if len(members.Keys) == 1 {
 		if content = members.Keys[0]; json.Unmarshal(content, &members) != nil {
@@ -257,8 +260,8 @@ func parseJWK(content []byte) (keyFile, error) {
 	case len(members.Oth) > 0:
 		return keyFile{}, errPrimes(2 + len(members.Oth))
 	case err != nil:
-		return keyFile{}, fmt.Errorf("the file holds a JSON Web Key of type %.40q that is damaged, or is not of "+
-			"type oct, RSA with its primes, P-256, P-384, P-521 or Ed25519",
+		return keyFile{}, fmt.Errorf("the file contains a JSON Web Key of type %.40q that is damaged or unsupported; "+
+			"Lockstep supports oct, RSA (with its primes), P-256, P-384, P-521 and Ed25519",
 			strings.TrimSpace(members.Kty+" "+members.Crv))
 	}
 	if symmetric, ok := jwk.Key.([]byte); ok {

@@ -22,9 +22,16 @@ const describeConcurrency = 8 // number of DescribeKey calls in flight
 
 func (a commands) list() *cobra.Command {
 	r := &kms.ListRequest{}
-	cmd := &cobra.Command{Use: "list", Short: "List keys", Args: cobra.NoArgs, Example: "  lockstep key list\n  lockstep key list --limit 10 -o json",
-		Long: `Lists keys with their aliases, state, spec and description. Where some of that cannot be read, standard error says why. With -o json
-it asks for ids and ARNs alone, which is quicker where there are many keys.`}
+	cmd := &cobra.Command{Use: "list", Short: "List keys", Args: cobra.NoArgs,
+		Example: "  lockstep key list\n  lockstep key list --limit 10 -o json\n  lockstep key list --unused 90d",
+		Long: `Lists keys with their aliases, state, spec and description. Details that cannot be read are reported
+on standard error. With -o json, only IDs and ARNs are requested, which is faster for many keys.
+
+--usage and --unused ask every node for the last use of each key. --unused
+leaves out keys that are younger than the period. If a key's usage records may
+be incomplete, --unused reports that key on standard error instead.`}
+	usage := cmd.Flags().Bool("usage", false, "show the last use of each key")
+	unused := cmd.Flags().Duration("unused", 0, "only keys that were not used for this long, such as 90d")
 	d := &keyDetails{keys: map[string]kms.KeyMetadata{}, failures: map[kms.Code]describeFailures{}}
 	list := func(c *client.Client, ctx context.Context, r *kms.ListRequest, opts ...client.Option) (*kms.ListKeysAnswer, error) {
 		answer, err := c.ListKeys(ctx, r, opts...)
@@ -46,6 +53,15 @@ it asks for ids and ARNs alone, which is quicker where there are many keys.`}
 		})
 	table := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case cmd.Flags().Changed("unused") && *unused <= 0:
+			return cli.UsageErrorf("--unused requires a positive period, such as 90d")
+		case !*usage && *unused == 0:
+		case r.Limit != 0 || r.Marker != "":
+			return cli.UsageErrorf("--usage and --unused check all keys: omit --limit and --marker")
+		default:
+			return a.listUsage(cmd.Context(), *unused)
+		}
 		if err := table(cmd, args); err != nil {
 			return err
 		}

@@ -29,7 +29,7 @@ const (
 func wrappingFlags(cmd *cobra.Command, r *kms.GetParametersForImportRequest) {
 	r.WrappingAlgorithm, r.WrappingKeySpec = defaultWrapping, defaultWrappingKey
 	cli.EnumVar(cmd, &r.WrappingAlgorithm, "wrapping-algorithm", kms.WrappingAlgorithms,
-		"how the material is encrypted on its way")
+		"how the material is encrypted in transit")
 	cli.EnumVar(cmd, &r.WrappingKeySpec, "wrapping-key-spec", kms.WrappingKeySpecs, "type of the wrapping key")
 }
 
@@ -43,10 +43,10 @@ func (o *importFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.expires, "expires", "", "when the material is deleted: in 30d or 12h, or at 2027-01-31T12:00:00Z (default: never)")
 	f.StringVar(&o.importType, "type", "",
-		"NEW for the next rotation's material, EXISTING to bring back what the key had (default: the cluster decides)")
+		"NEW for the next rotation's material, EXISTING to reimport earlier material (default: the cluster decides)")
 	cli.Complete(cmd, "type", []string{"NEW", "EXISTING"})
-	f.StringVar(&o.request.KeyMaterialDescription, "description", "", "what the material is")
-	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: id that the material must match")
+	f.StringVar(&o.request.KeyMaterialDescription, "description", "", "description of the material")
+	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: ID that the material must match")
 }
 
 func (o *importFlags) fillRequest(key string, now time.Time) error {
@@ -63,9 +63,19 @@ func (o *importFlags) fillRequest(key string, now time.Time) error {
 	case "NEW", "EXISTING":
 		o.request.ImportType = kms.ImportType(kind + "_KEY_MATERIAL")
 	default:
-		return cli.UsageErrorf("--type is NEW or EXISTING, not %q", o.importType)
+		return cli.UsageErrorf("--type must be NEW or EXISTING, not %q", o.importType)
 	}
 	return nil
+}
+
+// adviseRepeat names the exact expiry that an approval will cover. A duration gives a different one on every run.
+func (o *importFlags) adviseRepeat(err error) error {
+	_, notATime := time.Parse(time.RFC3339, o.expires)
+	if kms.CodeOf(err) != kms.CodeApprovalRequired || o.expires == "" || notATime == nil {
+		return err
+	}
+	return fmt.Errorf("%w. The approval covers an exact time, so repeat the command with --expires %s", err,
+		o.request.ValidTo.Format(time.RFC3339))
 }
 
 // parseExpiry parses an RFC 3339 time or a duration from now. The duration may be in days, such as "30d".
@@ -82,7 +92,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 		return now.Add(d).UTC().Truncate(time.Second), nil
 	}
 	return time.Time{}, cli.UsageErrorf(
-		"--expires is a duration such as 30d or 12h, or a time such as 2027-01-31T12:00:00Z, not %q", text)
+		"--expires must be a duration such as 30d or 12h, or a time such as 2027-01-31T12:00:00Z, not %q", text)
 }
 
 func describeMaterial(w io.Writer, answer *kms.KeyMaterialAnswer) {
@@ -95,11 +105,14 @@ func (a commands) importMaterial() *cobra.Command {
 	var o importFlags
 	var file string
 	cmd := &cobra.Command{
-		Use: "import KEY --material FILE", Short: "Bring your own material into a key of origin EXTERNAL", Args: cli.Exactly("KEY"),
-		Long: `Asks the node for a wrapping key, encrypts the material with it on this machine and imports it. FILE holds
-the bytes of a symmetric key (32 of them for SYMMETRIC_DEFAULT), or a private key in PEM, DER, OpenSSH's
-format or JWK; "-" is standard input. For other forms, and for keys with a passphrase, the error gives the command
-that imports them. Keep the material: if it expires or is deleted, only you can bring it back.
+		Use: "import KEY --material FILE", Short: "Import your own material into a key of origin EXTERNAL",
+		Args: cli.Exactly("KEY"),
+		Long: `Asks the node for a wrapping key, encrypts the material with it on this machine
+and imports it. FILE holds the bytes of a symmetric key (32 of them for
+SYMMETRIC_DEFAULT), or a private key in PEM, DER, OpenSSH format or JWK; "-" is
+standard input. For other forms, and for keys with a passphrase, the error
+message shows how to import the file. Keep the material: if it expires or is
+deleted, only you can bring it back.
 
 If the material is on an offline machine, use 'lockstep key import-parameters' and
 'lockstep key import-material' instead.
@@ -143,7 +156,7 @@ If the material is on an offline machine, use 'lockstep key import-parameters' a
 			if warning := textWarning(k); err == nil && warning != "" {
 				fmt.Fprintln(a.Err, "warning:", warning)
 			}
-			return err
+			return o.adviseRepeat(err)
 		},
 	}
 	cmd.Flags().StringVar(&file, "material", "", "file with the material")
@@ -157,9 +170,11 @@ func (a commands) importParameters() *cobra.Command {
 	var r kms.GetParametersForImportRequest
 	var keyFile, tokenFile, format string
 	cmd := &cobra.Command{
-		Use: "import-parameters KEY --public-key FILE --token FILE", Short: "First step of an import by hand: write wrapping key and token to files", Args: cli.Exactly("KEY"),
-		Long: `Writes the wrapping key and the import token that belongs to it to files. Wrap the material with the key
-on the machine that holds it, then import it with 'lockstep key import-material', within 24 hours.
+		Use:   "import-parameters KEY --public-key FILE --token FILE",
+		Short: "Manual import, step 1: save the wrapping key and token", Args: cli.Exactly("KEY"),
+		Long: `Writes the wrapping key and its import token to files. Copy the wrapping key to
+the machine that holds the material, and wrap the material there. Within 24
+hours, import the result with 'lockstep key import-material'.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep key import-parameters alias/ours --public-key wrap.pem --token token --wrapping-algorithm RSAES_OAEP_SHA_256
@@ -205,7 +220,8 @@ func (a commands) importWrapped() *cobra.Command {
 	var o importFlags
 	var wrapped, token string
 	cmd := &cobra.Command{
-		Use: "import-material KEY --wrapped FILE --token FILE", Short: "Second step of an import by hand: import material that is wrapped", Args: cli.Exactly("KEY"),
+		Use:   "import-material KEY --wrapped FILE --token FILE",
+		Short: "Manual import, step 2: import the wrapped material", Args: cli.Exactly("KEY"),
 		Long:    "Imports material that was wrapped with the key that 'lockstep key import-parameters' wrote.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key import-material alias/ours --wrapped ours.wrapped --token token --expires 365d",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -218,7 +234,8 @@ func (a commands) importWrapped() *cobra.Command {
 			if o.request.ImportToken, err = a.ReadInput(token); err != nil {
 				return err
 			}
-			return cli.Run(cmd.Context(), a.App, (*client.Client).ImportKeyMaterial, &o.request, describeMaterial)
+			err = cli.Run(cmd.Context(), a.App, (*client.Client).ImportKeyMaterial, &o.request, describeMaterial)
+			return o.adviseRepeat(err)
 		},
 	}
 	cmd.Flags().StringVar(&wrapped, "wrapped", "", "file with the wrapped material")
@@ -233,13 +250,13 @@ func (a commands) deleteMaterial() *cobra.Command {
 	r := &kms.DeleteImportedKeyMaterialRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete-material KEY",
 		Short: "Delete imported material; the key waits for another import",
-		Long: `Deletes imported material at once. The key does no cryptography until the same material is imported
+		Long: `Deletes imported material at once. The key cannot be used until the same material is imported
 again. The command names the secrets that depend on the key, if you may list them. To see them beforehand, run
 'lockstep secret list --key KEY'.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep key delete-material alias/ours --wait all"})
-	cmd.Flags().StringVar(&r.KeyMaterialID, "material-id", "", "id of the material (default: the current one)")
+	cmd.Flags().StringVar(&r.KeyMaterialID, "material-id", "", "ID of the material (default: the current one)")
 	remove := func(c *client.Client, ctx context.Context, r *kms.DeleteImportedKeyMaterialRequest,
 		o ...client.Option) (*kms.KeyMaterialAnswer, error) {
 		answer, err := c.DeleteImportedKeyMaterial(ctx, r, o...)
@@ -298,13 +315,13 @@ func (a commands) publicKey() *cobra.Command {
 }
 
 func formatFlag(cmd *cobra.Command, format *string) {
-	cmd.Flags().StringVar(format, "format", "pem", "of the public key: pem or der")
+	cmd.Flags().StringVar(format, "format", "pem", "public key format: pem or der")
 	cli.Complete(cmd, "format", []string{"pem", "der"})
 }
 
 func checkFormat(format string) error {
 	if format != "pem" && format != "der" {
-		return cli.UsageErrorf("--format is pem or der, not %q", format)
+		return cli.UsageErrorf("--format must be pem or der, not %q", format)
 	}
 	return nil
 }
@@ -327,7 +344,7 @@ func (a commands) writeFile(name string, content []byte, mode os.FileMode) error
 	}
 	kept, err := outfile.Write(name, content, mode)
 	if kept != "" {
-		a.Remark("What " + name + " held is kept as " + kept + ".")
+		a.Remark("The previous content of " + name + " is kept as " + kept + ".")
 	}
 	return err
 }

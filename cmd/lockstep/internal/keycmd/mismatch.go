@@ -50,14 +50,14 @@ func explainMismatch(ctx context.Context, c *client.Client, key string, k keyFil
 	}
 	switch {
 	case k.spec != "" && k.spec != spec:
-		return fmt.Errorf("the file holds a private key of key spec %s: %w", k.spec, refusal)
+		return fmt.Errorf("the file contains a private key of key spec %s: %w", k.spec, refusal)
 	case spec == kms.SymmetricDefault && len(k.material) == symmetricBytes:
 		return refusal
 	case k.spec != "", fitsHMAC(spec, len(k.material)):
-		return fmt.Errorf("such a key takes only the material that it had first, so create a new key for other "+
+		return fmt.Errorf("this key accepts only its original material, so create a new key for other "+
 			"material: %w", refusal)
 	}
-	needed := "a private key in PEM, DER, OpenSSH's format or JWK"
+	needed := "a private key in PEM, DER, OpenSSH format or JWK"
 	if bits, ok := strings.CutPrefix(string(spec), "HMAC_"); ok {
 		needed = fmt.Sprintf("from %s to %d bits", bits, 8*maxRawBytes)
 	} else if cmp.Or(spec, kms.SymmetricDefault) == kms.SymmetricDefault {
@@ -67,9 +67,10 @@ func explainMismatch(ctx context.Context, c *client.Client, key string, k keyFil
 		}
 	}
 	if spec == "" {
-		return fmt.Errorf("the file holds %d bytes and no private key: %w", len(k.material), refusal)
+		return fmt.Errorf("the file contains %d bytes and no private key: %w", len(k.material), refusal)
 	}
-	return fmt.Errorf("the file holds %d bytes and no private key, and %s takes %s: %w", len(k.material), spec, needed,
+	return fmt.Errorf("the file contains %d bytes and no private key, and %s takes %s: %w", len(k.material), spec,
+		needed,
 		refusal)
 }
 
@@ -91,8 +92,8 @@ func textWarning(k keyFile) string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("The file looks like %s, and was NOT decoded: the key is its %d bytes, with any line end. "+
-		"If you meant the bytes that it encodes, create a new key, and import the output of '%s' into that.",
+	return fmt.Sprintf("The file looks like %s, and was NOT decoded: the key is its %d bytes, including any line "+
+		"ending. To use the decoded bytes, create a new key, and import the output of '%s' into that key.",
 		form, len(k.material), remedy)
 }
 
@@ -108,7 +109,7 @@ func encodedSymmetricKey(file []byte) (conversion, bool) {
 			"tr -cd 'A-Za-z0-9+/=' < FILE | openssl base64 -d -A | IMPORT -"}, true
 	}
 	if end := string(file[min(len(file), symmetricBytes):]); end == "\n" || end == "\r\n" {
-		return conversion{"32 bytes and then the end of a line", "head -c 32 FILE | IMPORT -"}, true
+		return conversion{"32 bytes and a trailing newline", "head -c 32 FILE | IMPORT -"}, true
 	}
 	return conversion{}, false
 }

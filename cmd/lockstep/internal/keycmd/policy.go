@@ -44,7 +44,7 @@ func (a commands) policyPut() *cobra.Command {
 	r := &kms.PutKeyPolicyRequest{}
 	cmd := &cobra.Command{
 		Use: "put KEY [FILE]", Short: "Replace a key's policy", Args: cli.Between(1, 2, "KEY", "FILE"),
-		Long: "Replaces a key's policy by the JSON document in FILE or on standard input.\n\n" + cli.KeyHelp,
+		Long: "Replaces a key's policy with the JSON document in FILE or on standard input.\n\n" + cli.KeyHelp,
 		Example: `  lockstep key policy put alias/app policy.json --wait all
   lockstep key policy put alias/app < policy.json`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -89,9 +89,8 @@ func (a commands) tagsFind() *cobra.Command {
 	page := cli.Page{Limit: &r.ResourcesPerPage, Marker: &r.PaginationToken}
 	cmd := &cobra.Command{
 		Use: "find [NAME[=VALUE]...]", Short: "Find keys by their tags", Args: cobra.ArbitraryArgs,
-		Long: `Lists the keys that have every tag named, with the value if one is given; a name that is given
-with several values finds each of them. Without a name it lists all keys that have tags. Keys whose tags
-you may not list are left out.`,
+		Long: `Lists the keys that have all the specified tags and values. Repeat a tag name to match any of several
+values. Without arguments, lists all tagged keys. Keys whose tags you lack permission to list are omitted.`,
 		Example: "  lockstep key tags find team=payments stage\n  lockstep key tags find stage=test stage=staging",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.TagFilters = tagFilters(args)

@@ -13,7 +13,8 @@ import (
 
 func (a commands) rotation() *cobra.Command {
 	return cli.Group("rotation", "Rotate a key automatically, and list its rotations",
-		"Rotation gives a symmetric key new material; older ciphertexts stay readable. 'lockstep key rotate' does it at once.\n\n"+cli.KeyHelp,
+		"Rotation gives a symmetric key new material; older ciphertexts stay readable. 'lockstep key rotate' "+
+			"rotates a key immediately.\n\n"+cli.KeyHelp,
 		a.rotationEnable(), a.rotationDisable(), a.rotationStatus(), a.rotationList())
 }
 

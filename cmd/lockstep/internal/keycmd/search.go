@@ -13,9 +13,11 @@ import (
 
 func (a commands) search() *cobra.Command {
 	r := &kms.SearchKeysRequest{}
-	cmd := &cobra.Command{Use: "search [WORD...]", Short: "Find keys by alias, description, tag or id", Args: cobra.ArbitraryArgs,
-		Long: `Finds the keys that you may describe and that have every word in an alias, the description, a tag (KEY=VALUE)
-or the id. Parts of words count, and case does not.`,
+	cmd := &cobra.Command{Use: "search [WORD...]", Short: "Find keys by alias, description, tag or ID",
+		Args: cobra.ArbitraryArgs,
+		Long: `Searches the keys that you may describe. A key matches if each search word
+appears in an alias, the description, a tag (KEY=VALUE) or the ID. The search
+matches substrings and is case-insensitive.`,
 		Example: "  lockstep key search invoices team=billing\n  lockstep key search --state PendingDeletion"}
 	cmd.Flags().StringVar(&r.KeyState, "state", "", "only keys in this state, such as Disabled")
 	cmd.Flags().StringVar(&r.KeySpec, "key-spec", "", "only keys of this spec, such as RSA_2048")

@@ -23,7 +23,7 @@ The nodes' setting key_store_hosts must allow the proxy's address. AWS CloudHSM 
 supported.`
 
 func (a commands) store() *cobra.Command {
-	return cli.Group("custom-key-store", "Keep keys under an HSM, in external key stores", storeHelp,
+	return cli.Group("custom-key-store", "Manage external key stores backed by an HSM", storeHelp,
 		a.storeCreate(), a.storeUpdate(), a.storeList(),
 		cli.Grave(a.singleStoreCommand("delete", "Delete a disconnected key store that has no keys", "deleted",
 			(*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore")),
@@ -41,7 +41,7 @@ func connectStore(c *client.Client, ctx context.Context, r *kms.CustomKeyStoreRe
 	}
 	a, err := c.DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: r.CustomKeyStoreID})
 	if err != nil {
-		return fmt.Errorf("the connection was tried, but its outcome cannot be read: %w", err)
+		return fmt.Errorf("the connect request was accepted, but the key store's state could not be read: %w", err)
 	}
 	for _, s := range a.CustomKeyStores {
 		if s.ConnectionState == kms.StoreFailed {
@@ -71,9 +71,9 @@ func (b *storeBackend) addFlags(cmd *cobra.Command) {
 	f.StringVar(&b.request.XksProxyVpcEndpointServiceName, "xks-vpc-service", "", "for a VPC (not supported)")
 	f.StringVar(&b.request.XksProxyVpcEndpointServiceOwner, "xks-vpc-owner", "", "for a VPC (not supported)")
 	f.StringVar(&b.accessKeyID, "xks-access-key-id", "",
-		"access key id of the proxy's credential, with --xks-secret-file")
+		"access key ID of the proxy's credential, with --xks-secret-file")
 	f.StringVar(&b.secretFile, "xks-secret-file", "",
-		"file with the secret of that credential, - for standard input")
+		"file with the secret of the proxy's credential, - for standard input")
 	cmd.MarkFlagsRequiredTogether("xks-access-key-id", "xks-secret-file")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "xks-secret-file")
 }
@@ -150,8 +150,9 @@ func (a commands) storeUpdate() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use: "update KEY-STORE-ID", Short: "Change a key store", Args: cli.Exactly("KEY-STORE-ID"),
-		Long: `Change the name, address or credential of a key store. New settings are tried at the proxy first, and
-must lead to the same external keys. To change the endpoint, disconnect the key store.`,
+		Long: `Change the name, address or credential of a key store. The new settings are
+tested against the proxy first, and must give access to the same external keys.
+Before you change the endpoint, disconnect the key store.`,
 		Example: "  lockstep custom-key-store update cks-1234567890abcdef0 --name other",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := b.readSecrets(a); err != nil {
@@ -174,7 +175,7 @@ must lead to the same external keys. To change the endpoint, disconnect the key 
 		},
 	}
 	b.addFlags(cmd)
-	cmd.Flags().StringVar(&name, "name", "", "its new name")
+	cmd.Flags().StringVar(&name, "name", "", "new name of the key store")
 	return cli.Calls(a.WriteFlags(cmd), "UpdateCustomKeyStore")
 }
 
@@ -202,7 +203,7 @@ func (a commands) storeList() *cobra.Command {
 	page := cli.Page{Limit: &r.Limit, Marker: &r.Marker}
 	cmd := &cobra.Command{
 		Use: "list", Short: "List key stores", Args: cobra.NoArgs,
-		Long:    "List key stores. With --id or --name, show the proxy of one, and why its connection failed.",
+		Long:    "List key stores. With --id or --name, show that key store's proxy and any connection error.",
 		Example: "  lockstep custom-key-store list\n  lockstep custom-key-store list --name hsm",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.List(cmd.Context(), a.App, (*client.Client).DescribeCustomKeyStores, &r, page,
@@ -222,8 +223,8 @@ func (a commands) storeList() *cobra.Command {
 				})
 		},
 	}
-	cmd.Flags().StringVar(&r.CustomKeyStoreID, "id", "", "only the key store of this id")
-	cmd.Flags().StringVar(&r.CustomKeyStoreName, "name", "", "only the key store of this name")
+	cmd.Flags().StringVar(&r.CustomKeyStoreID, "id", "", "only the key store with this ID")
+	cmd.Flags().StringVar(&r.CustomKeyStoreName, "name", "", "only the key store with this name")
 	cmd.MarkFlagsMutuallyExclusive("id", "name")
 	cli.PageFlags(cmd, page)
 	return cli.Calls(cmd, "DescribeCustomKeyStores")

@@ -38,11 +38,12 @@ func Wrap(algorithm kms.WrappingAlgorithm, spki []byte, material kms.Sensitive) 
 	case kms.WrapRSAESOAEPSHA256, kms.WrapRSAAESSHA256:
 		h = sha256.New()
 	default:
-		return nil, fmt.Errorf("wrapping with %q is not known here", algorithm)
+		return nil, fmt.Errorf("wrapping with %q is not supported by this command", algorithm)
 	}
 	if algorithm == kms.WrapRSAESOAEPSHA1 || algorithm == kms.WrapRSAESOAEPSHA256 {
 		if most := public.Size() - 2*h.Size() - 2; len(material) > most {
-			return nil, fmt.Errorf("%s takes at most %d bytes with this wrapping key and the material has %d; RSA_AES_KEY_WRAP_SHA_256 takes more", algorithm, most, len(material))
+			return nil, fmt.Errorf("%s takes at most %d bytes with this wrapping key, but the material has %d; use "+
+				"RSA_AES_KEY_WRAP_SHA_256 for larger material", algorithm, most, len(material))
 		}
 		return rsa.EncryptOAEP(h, rand.Reader, public, material, nil)
 	}

@@ -20,8 +20,8 @@ import (
 // collectHelp is appended to the help text of every ceremony command.
 const collectHelp = `
 
-With --collect each holder runs the same command with their own share, at any
-node. The last share completes the ceremony, and its holder gets the result.`
+With --collect, each share holder runs the same command with their own share, at any
+node. The last share completes the operation, and its holder gets the result.`
 
 // Collector obtains the key shares for a ceremony command. By default one person enters all shares. With
 // --collect, each holder runs the command and submits one share, and the cluster collects them.
@@ -37,8 +37,10 @@ type Collector struct {
 // because it extends the annotation that cli.Calls sets.
 func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
-	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit your share alone; the last one completes the ceremony")
-	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the terms of --collect, and do not count your share")
+	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit only your own share; the last share completes "+
+		"the operation")
+	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the operation that --collect would approve; asks for "+
+		"your share, but does not count it")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -124,7 +126,7 @@ func (g *Collector) confirmTerms(ctx context.Context, c *client.Client, q ceremo
 		return nil, err
 	}
 	g.showTerms(answer)
-	agreed, err := g.Confirm("", "have your share count for this")
+	agreed, err := g.Confirm("", "submit your share for this operation")
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +159,7 @@ func (g *Collector) printProgress(w io.Writer, answer *ceremony.CollectAnswer) {
 	if g.preview {
 		fmt.Fprint(w, "\nThis is a preview: it did not count your share.\n")
 	} else {
-		fmt.Fprint(w, "\nYour share counts. The other holders run the same command with theirs.\n")
+		fmt.Fprint(w, "\nYour share counts. Each other holder must run the same command.\n")
 	}
 }
 

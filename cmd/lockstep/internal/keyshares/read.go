@@ -53,7 +53,7 @@ func Read(a *cli.App, args []string) ([]kms.SensitiveString, error) {
 
 func parseShares(given string) (all []kms.SensitiveString, err error) {
 	if strings.Contains(given, "-----BEGIN AGE ENCRYPTED FILE-----") {
-		return nil, errors.New("this share is still encrypted: 'age --decrypt --identity KEY FILE' prints it")
+		return nil, errors.New("this share is still encrypted: run 'age --decrypt --identity KEY FILE'")
 	}
 	for _, share := range cli.SplitShares(given) {
 		all = append(all, kms.SensitiveString(share))

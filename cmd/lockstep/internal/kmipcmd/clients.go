@@ -1,29 +1,35 @@
 package kmipcmd
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 const filesHelp = `
 
-DIR gets ca.pem, by which the client recognizes the nodes, cert.pem, key.pem,
-and client.pem with the certificate and the key in one file. The key is made
-here and is sent nowhere. No file is overwritten. The command also needs the
-permission kmip:ListClients.`
+The command writes ca.pem (to verify the nodes), cert.pem, key.pem and
+client.pem (the certificate and key combined) to DIR. The private key is
+generated locally and never leaves this machine. With --csr or --cert, the KMIP
+client uses its own private key instead. No file is overwritten. The command
+also needs the permission kmip:ListClients.`
 
 func (a commands) create() *cobra.Command {
 	r := &kms.CreateKMIPClientRequest{}
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a client, and write its certificate",
-		Long: `Creates a user that may store, fetch and destroy the objects of one scope. Give
-each system its own scope, and the members of a database cluster the same one.` + filesHelp,
+		Long: `Creates a user that may store, fetch and destroy the objects of one scope. A
+scope is a named set of objects. Give each system its own scope, but use one
+scope for all members of a database cluster.` + filesHelp,
 		Example: "  lockstep kmip client create orders-db --scope orders --out orders-db"}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", "a name for the set of objects that the client sees")
 	_ = cmd.MarkFlagRequired("scope") // The flag exists.
@@ -35,8 +41,8 @@ each system its own scope, and the members of a database cluster the same one.` 
 func (a commands) renew() *cobra.Command {
 	r := &kms.RenewKMIPClientRequest{}
 	cmd := &cobra.Command{Use: "renew NAME", Short: "Write a new key and certificate for a client",
-		Long: `Gives a client another certificate. The earlier ones stay valid, and the nodes
-warn of their end, until you revoke them.` + filesHelp,
+		Long: `Adds a certificate to a client. Until you revoke the earlier certificates, they
+remain valid and the nodes warn about their expiry.` + filesHelp,
 		Example: "  lockstep kmip client renew orders-db --out orders-db-new"}
 	i := a.newIssuer(cmd, &r.Name, &r.Certificate)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRenewKMIPClient,
@@ -45,21 +51,110 @@ warn of their end, until you revoke them.` + filesHelp,
 
 func (a commands) revoke() *cobra.Command {
 	r := &kms.RevokeKMIPClientRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "revoke NAME", Short: "End a client's certificates",
-		Long: `Ends a client's certificates, also on open connections.`,
+	cmd := cli.Grave(&cobra.Command{Use: "revoke NAME", Short: "Revoke a client's certificates",
+		Long: `Revokes a client's certificates, even on open connections. --keep leaves one
+certificate valid, and the command warns if that certificate has no recorded
+use.`,
 		Example: "  lockstep kmip client revoke orders-db --keep 3f9a1c07be52\n" +
 			"  lockstep kmip client revoke orders-db"})
-	cmd.Flags().StringVar(&r.Keep, "keep", "", "the certificate that stays, as 'renew' and 'list' print it")
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeKMIPClient, (*client.Client).RevokeKMIPClient), r,
+	cmd.Flags().StringVar(&r.Keep, "keep", "", "certificate to keep, as printed by 'renew' and 'list'")
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeKMIPClient, a.revokeAndCheck), r,
 		cli.ArgsInto(&r.Name), func(w io.Writer, c *kms.KMIPClientEntry) { printClients(w, *c) })
 }
 
+// revokeAndCheck warns of a likely lockout, which a database would notice only at its next start.
+func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.RevokeKMIPClientRequest,
+	opts ...client.Option) (*kms.KMIPClientEntry, error) {
+	entry, err := c.RevokeKMIPClient(ctx, r, opts...)
+	if err != nil || len(entry.Certificates) == 0 {
+		return entry, err
+	}
+	isUsed := func(e kms.KMIPClientEntry) bool {
+		return e.Name == entry.Name && len(e.Certificates) > 0 && e.Certificates[0].LastUsedAt != nil
+	}
+	doubt := ""
+	switch all, err := c.ListKMIPClients(ctx); {
+	case err != nil:
+		doubt = fmt.Sprintf(" (the check failed: %v)", err)
+	case slices.ContainsFunc(all.Clients, isUsed):
+		return entry, nil
+	case all.SilentNodes > 0:
+		doubt = " (" + text.Count(all.SilentNodes, "node") + " did not respond)"
+	}
+	a.Remark(fmt.Sprintf("Warning: the kept certificate has no known use%s. If client %s still has an old "+
+		"certificate, it is locked out. Install the kept certificate, or register the old one again: 'lockstep kmip "+
+		"client renew %[2]s --cert FILE --out DIR'.", doubt, entry.Name))
+	return entry, nil
+}
+
 func (a commands) listClients() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the clients, and when their certificates end",
-		Example: "  lockstep kmip client list"}
+	cmd := &cobra.Command{Use: "list", Short: "List the clients, and when their certificates expire",
+		Example: "  lockstep kmip client list\n  lockstep kmip client list --usage"}
+	usage := cmd.Flags().Bool("usage", false, "show each certificate's last use and last refusal")
 	list := cli.NewOperation(kms.OpListKMIPClients, cli.NoRequest((*client.Client).ListKMIPClients))
 	return cli.Command(a.App, cmd, list, &kms.Empty{}, cli.ArgsInto(),
-		func(w io.Writer, all *kms.ListKMIPClientsAnswer) { printClients(w, all.Clients...) })
+		func(w io.Writer, all *kms.ListKMIPClientsAnswer) {
+			if *usage {
+				printUsage(w, all.Clients)
+			} else {
+				printClients(w, all.Clients...)
+			}
+			for _, c := range all.Clients {
+				if !*usage && wasLastRefused(c) {
+					a.Remark("The last request of " + c.Name + " was refused. Add --usage for details.")
+				}
+			}
+			if all.SilentNodes > 0 {
+				a.Remark(text.Count(all.SilentNodes, "node") + " did not respond, so uses and refusals may be missing.")
+			}
+		})
+}
+
+// withRevoked returns a client's certificates, followed by the revoked ones, which have no expiry.
+func withRevoked(c kms.KMIPClientEntry) []kms.KMIPCertificateEntry {
+	all := slices.Clone(c.Certificates)
+	for _, e := range c.Revoked {
+		all = append(all,
+			kms.KMIPCertificateEntry{SHA256: e.SHA256, LastUsedAt: e.LastUsedAt, LastRefusedAt: e.LastRefusedAt})
+	}
+	return all
+}
+
+func wasLastRefused(c kms.KMIPClientEntry) bool {
+	var used, refused int64
+	for _, e := range withRevoked(c) {
+		used = max(used, cmp.Or(e.LastUsedAt, &time.Time{}).UnixMilli())
+		refused = max(refused, cmp.Or(e.LastRefusedAt, &time.Time{}).UnixMilli())
+	}
+	return refused > used
+}
+
+func printUsage(w io.Writer, clients []kms.KMIPClientEntry) {
+	known := func(t *time.Time) any {
+		if t == nil {
+			return "none known"
+		}
+		return t
+	}
+	cli.Row(w, "NAME", "CERTIFICATE", "STATE", "LAST USE", "LAST REFUSAL")
+	for _, c := range clients {
+		for _, e := range withRevoked(c) {
+			cli.Row(w, c.Name, fmt.Sprintf("%.12s", e.SHA256), certificateState(c, e),
+				known(e.LastUsedAt), known(e.LastRefusedAt))
+		}
+	}
+}
+
+func certificateState(c kms.KMIPClientEntry, e kms.KMIPCertificateEntry) string {
+	switch {
+	case e.ExpiresAt.IsZero():
+		return "revoked"
+	case time.Now().After(e.ExpiresAt):
+		return "expired"
+	case c.Suspended:
+		return "suspended"
+	}
+	return "valid"
 }
 
 func printClients(w io.Writer, clients ...kms.KMIPClientEntry) {
@@ -69,11 +164,7 @@ func printClients(w io.Writer, clients ...kms.KMIPClientEntry) {
 			cli.Row(w, c.Name, c.Scope, "", "revoked", "")
 		}
 		for _, cert := range c.Certificates {
-			state := "valid"
-			if time.Now().After(cert.ExpiresAt) {
-				state = "expired"
-			}
-			cli.Row(w, c.Name, c.Scope, fmt.Sprintf("%.12s", cert.SHA256), state, cert.ExpiresAt)
+			cli.Row(w, c.Name, c.Scope, fmt.Sprintf("%.12s", cert.SHA256), certificateState(c, cert), cert.ExpiresAt)
 		}
 	}
 }

@@ -2,12 +2,8 @@ package kmipcmd
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -15,13 +11,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -33,16 +28,25 @@ type issuer struct {
 	name, certificate *string // the fields of the request
 	dir               string
 	days              int
+	csrFile, certFile string
+
+	request *x509.CertificateRequest // from --csr
+	given   *x509.Certificate        // from --cert
 
 	address     string // where the node that responded serves KMIP
 	fingerprint [32]byte
 	written     []string
+	labels      []any // the label and path of each file
 }
 
 func (a commands) newIssuer(cmd *cobra.Command, name, certificate *string) *issuer {
 	i := &issuer{App: a.App, name: name, certificate: certificate}
 	cmd.Flags().StringVar(&i.dir, "out", "", "folder for the client's files")
 	cmd.Flags().IntVar(&i.days, "days", 730, "how long the certificate is valid")
+	cmd.Flags().StringVar(&i.csrFile, "csr", "", "file with the product's certificate signing request")
+	cmd.Flags().StringVar(&i.certFile, "cert", "", "file with an existing certificate to register")
+	cmd.MarkFlagsMutuallyExclusive("cert", "csr")
+	cmd.MarkFlagsMutuallyExclusive("cert", "days")
 	_ = cmd.MarkFlagRequired("out") // The flag exists.
 	return i
 }
@@ -52,16 +56,23 @@ func (i *issuer) path(file string) string { return filepath.Join(i.dir, file) }
 func (i *issuer) fill(args []string) error {
 	*i.name = args[0]
 	if i.days < 1 || i.days > 3650 {
-		return cli.UsageErrorf("--days is between 1 and 3650")
+		return cli.UsageErrorf("--days must be between 1 and 3650")
 	}
-	for _, file := range []string{"key.pem", "cert.pem", "client.pem", "ca.pem"} {
+	files := []string{"cert.pem", "ca.pem"}
+	if i.certFile == "" {
+		files = append(files, "ca-bundle.pem")
+		if i.csrFile == "" {
+			files = append([]string{"key.pem", "client.pem"}, files...)
+		}
+	}
+	for _, file := range files {
 		if _, err := os.Lstat(i.path(file)); err == nil {
-			return fmt.Errorf("%s exists, and may be in use: give --out a new folder", i.path(file))
+			return fmt.Errorf("%s exists, and may be in use: specify a new folder with --out", i.path(file))
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return nil
+	return i.readInput()
 }
 
 // issuing wraps the call that registers a certificate. The files are written first, so that the cluster never has a
@@ -82,6 +93,10 @@ func issuing[R any](i *issuer, register cli.Method[R, kms.KMIPClientEntry]) cli.
 		case i.address == "":
 			i.Remark("this node does not serve KMIP yet: set kmip_listen, usually to :5696")
 		}
+		if err == nil && entry.Suspended {
+			i.Remark(fmt.Sprintf("Warning: %s is suspended, so no certificate works until you run "+
+				"'lockstep access resume user/%[1]s'.", entry.Name))
+		}
 		return entry, err
 	}
 }
@@ -91,7 +106,7 @@ func (i *issuer) isUnregistered(ctx context.Context, c *client.Client) bool {
 	all, err := c.ListKMIPClients(ctx)
 	isOurs := func(e kms.KMIPCertificateEntry) bool { return e.SHA256 == fmt.Sprintf("%x", i.fingerprint) }
 	return err == nil && !slices.ContainsFunc(all.Clients, func(e kms.KMIPClientEntry) bool {
-		return slices.ContainsFunc(e.Certificates, isOurs)
+		return strings.EqualFold(e.Name, *i.name) && slices.ContainsFunc(e.Certificates, isOurs)
 	})
 }
 
@@ -109,16 +124,32 @@ func (i *issuer) prepare(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+	if err := i.checkGiven(string(ca) + "\n" + all.Server.Chain); err != nil {
+		return err
+	}
 	caller, err := c.GetCallerIdentity(ctx)
 	if err != nil {
 		return err
 	}
-	pair, err := i.newPair(caller.Account)
+	cert, signer, key, err := i.newCertificate(caller.Account)
 	if err != nil {
 		return err
 	}
-	*i.certificate = string(pair.CertPEM)
-	return i.write(pair, ca)
+	defer clear(key)
+	certPEM := transport.CertPEM(cert)
+	*i.certificate, i.fingerprint = string(certPEM), sha256.Sum256(cert.Raw)
+	files := []file{{"SERVER'S CA", "ca.pem", ca, 0o644}, {"CERTIFICATE", "cert.pem", certPEM, 0o644}}
+	if key != nil {
+		both := slices.Concat(certPEM, key)
+		defer clear(both)
+		files = append(files, file{"PRIVATE KEY", "key.pem", key, 0o600},
+			file{"BOTH IN ONE", "client.pem", both, 0o600})
+	}
+	if signer != nil {
+		bundle := slices.Concat(ca, transport.CertPEM(signer))
+		files = append(files, file{"CA FOR TRUENAS", "ca-bundle.pem", bundle, 0o644})
+	}
+	return i.write(files)
 }
 
 // authority returns the content of ca.pem. Without kmip_tls, that is the one among the command's own roots which
@@ -135,47 +166,32 @@ func authority(s kms.KMIPServer, roots *x509.CertPool) ([]byte, error) {
 	between.AppendCertsFromPEM([]byte(s.Chain))
 	paths, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between})
 	if err != nil {
-		return nil, fmt.Errorf("the CA of the node's own certificate is needed for ca.pem: add it to the file "+
-			"of --cacert (%w)", err)
+		return nil, fmt.Errorf("cannot write ca.pem without the CA that issued the node's certificate: add that CA "+
+			"to the --cacert file (%w)", err)
 	}
 	return transport.CertPEM(paths[0][len(paths[0])-1]), nil
 }
 
-// newPair makes a self-signed certificate. Its key is RSA, because some appliances import no other kind.
-func (i *issuer) newPair(account string) (*transport.Pair, error) {
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		return nil, err
-	}
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: *i.name, Organization: []string{account}},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(0, 0, i.days), BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		return nil, err
-	}
-	i.fingerprint = sha256.Sum256(cert)
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	return &transport.Pair{CertPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
-		KeyPEM: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})}, err
+type file struct {
+	label, name string
+	content     []byte
+	mode        fs.FileMode
 }
 
-func (i *issuer) write(pair *transport.Pair, ca []byte) error {
+func (i *issuer) write(files []file) error {
 	if _, err := os.Stat(i.dir); err != nil {
 		if err := os.MkdirAll(i.dir, 0o700); err != nil {
 			return err
 		}
 		i.written = append(i.written, i.dir)
 	}
-	// Save replaces no file, so of two commands with one folder only one goes on.
-	if err := pair.Save(i.path("cert.pem"), i.path("key.pem")); err != nil {
-		return err
+	for _, f := range files { // No file is replaced, so of two commands with one folder only one goes on.
+		if err := transport.WriteNew(i.path(f.name), f.content, f.mode); err != nil {
+			return err
+		}
+		i.written, i.labels = append(i.written, i.path(f.name)), append(i.labels, f.label, i.path(f.name))
 	}
-	i.written = append(i.written, i.path("key.pem"), i.path("cert.pem"), i.path("client.pem"), i.path("ca.pem"))
-	if err := outfile.Replace(i.path("client.pem"), slices.Concat(pair.CertPEM, pair.KeyPEM), 0o600); err != nil {
-		return err
-	}
-	return outfile.Replace(i.path("ca.pem"), ca, 0o644)
+	return nil
 }
 
 // discard removes the files of a certificate that was not registered, so that the command can be repeated.
@@ -188,9 +204,8 @@ func (i *issuer) discard() {
 func (i *issuer) print(w io.Writer, c *kms.KMIPClientEntry) {
 	printClients(w, *c)
 	fmt.Fprintln(w)
-	cli.NonZeroPairs(w, "ONE OF THE NODES", i.address,
-		"SERVER'S CA", i.path("ca.pem"), "CERTIFICATE", i.path("cert.pem"),
-		"PRIVATE KEY", i.path("key.pem"), "BOTH IN ONE", i.path("client.pem"))
+	cli.NonZeroPairs(w, "ONE OF THE NODES", i.address)
+	cli.Pairs(w, i.labels...)
 	if len(c.Certificates) > 1 {
 		fmt.Fprintf(w, "\nOnce the client has fetched its key with the new files:\n"+
 			"  lockstep kmip client revoke %s --keep %x\n", c.Name, i.fingerprint[:6])

@@ -23,19 +23,21 @@ type commands struct{ *cli.App }
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	clients := cli.Group("client", "Manage the certificates of KMIP clients",
-		`A client is a user with certificates, which sees the objects of one scope.
-'lockstep user delete NAME' removes a revoked client, and leaves the objects.`,
+		`A client is a user that authenticates with certificates and can access the
+objects of one scope (a named set of objects). 'lockstep user delete NAME'
+removes a revoked client, and leaves the objects.`,
 		a.create(), a.renew(), a.revoke(), a.listClients())
-	return a.ClientFlags(cli.Group("kmip", "Keep the keys of databases, storage and hypervisors",
-		`Such products store and fetch their keys by KMIP, at the nodes' kmip_listen.
-KMIP calls these keys objects. No command shows an object's value.`,
-		clients, a.list(), a.restore(), a.rename()))
+	return a.ClientFlags(cli.Group("kmip", "Manage KMIP keys for databases, storage and hypervisors",
+		`Databases, storage systems and hypervisors store and fetch their keys over KMIP,
+at the nodes' kmip_listen address. KMIP calls these keys objects. No command
+shows an object's value.`,
+		clients, a.list(), a.createObject(), a.revokeObject(), a.restore(), a.rename()))
 }
 
 func (a commands) list() *cobra.Command {
 	r := &kms.ListObjectsRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List the objects, and who last fetched each",
-		Long: `Lists the objects by scope, oldest first, with the destroyed ones that can
+		Long: `Lists the objects by scope, oldest first, including destroyed objects that can
 still be restored. Many products fetch a key only when they start, so an old
 fetch does not mean that the key is unused.`,
 		Example: "  lockstep kmip list\n  lockstep kmip list --scope orders"}
@@ -75,38 +77,90 @@ func (a commands) checkEmptyScope(ctx context.Context, c *client.Client, scope s
 }
 
 func printObjects(w io.Writer, objects []kms.ObjectEntry, silent int) {
-	cli.Row(w, "ID", "SCOPE", "NAME", "STATE", "FETCHED", "BY", "KEPT UNTIL")
+	headings := []any{"ID", "SCOPE", "NAME", "STATE", "FETCHED", "BY", "KEPT UNTIL"}
+	if slices.ContainsFunc(objects, func(o kms.ObjectEntry) bool { return o.ImportedID != "" }) {
+		headings = append(headings, "IMPORTED ID")
+	}
+	cli.Row(w, headings...)
 	for _, o := range objects {
 		_, by := path.Split(o.LastFetchedBy)
-		cli.Row(w, o.ID, o.Scope, o.Name, o.State, o.LastFetchedAt, by, o.RestorableUntil)
+		cells := []any{o.ID, o.Scope, o.Name, o.State, o.LastFetchedAt, by, keptUntil(&o), o.ImportedID}
+		cli.Row(w, cells[:len(headings)]...)
 	}
 	if silent > 0 {
 		fmt.Fprintf(w, "\n%s did not respond, and may know of later fetches.\n", text.Count(silent, "node"))
 	}
 }
 
+func keptUntil(o *kms.ObjectEntry) any {
+	if o.NeedsApproval {
+		return "approval"
+	}
+	return o.RestorableUntil
+}
+
 func printObject(w io.Writer, o *kms.ObjectEntry) {
 	cli.NonZeroPairs(w, "ID", o.ID, "SCOPE", o.Scope, "NAME", o.Name, "TYPE", o.Type, "STATE", o.State,
-		"CREATED", o.CreatedAt, "KEPT UNTIL", o.RestorableUntil)
+		"CREATED", o.CreatedAt, "KEPT UNTIL", keptUntil(o), "IMPORTED ID", o.ImportedID)
 }
 
 const exampleID = "6f1c2a9e-3b7d-4e58-9a04-c2d81f5b7e36"
 
+func (a commands) createObject() *cobra.Command {
+	r := &kms.GenerateObjectRequest{}
+	cmd := &cobra.Command{Use: "create NAME", Short: "Create a key for a product that cannot create its own",
+		Long: `Creates an active AES-256 key, which the clients of the scope can fetch and use
+for encryption and decryption. Configure the product with the key's name or ID.`,
+		Example: "  lockstep kmip create photos --scope ceph"}
+	cmd.Flags().StringVar(&r.Scope, "scope", "", "the scope of the product's client")
+	_ = cmd.MarkFlagRequired("scope") // The flag exists.
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGenerateObject, a.generateAndCheck), r,
+		cli.ArgsInto(&r.Name), printObject)
+}
+
+// generateAndCheck warns of a scope without a client, because its name may be mistyped.
+func (a commands) generateAndCheck(c *client.Client, ctx context.Context, r *kms.GenerateObjectRequest,
+	opts ...client.Option) (*kms.ObjectEntry, error) {
+	entry, err := c.GenerateObject(ctx, r, opts...)
+	if err != nil {
+		return nil, err
+	}
+	if all, err := c.ListKMIPClients(ctx); err != nil {
+		a.Remark("Could not check that the scope has a client: " + cli.OneLine(err))
+	} else if !slices.ContainsFunc(all.Clients, func(e kms.KMIPClientEntry) bool { return e.Scope == r.Scope }) {
+		a.Remark("Warning: no client has the scope " + r.Scope + ". 'lockstep kmip client list' shows the scopes.")
+	}
+	return entry, nil
+}
+
+func (a commands) revokeObject() *cobra.Command {
+	r := &kms.DeactivateObjectRequest{}
+	cmd := cli.Grave(&cobra.Command{Use: "revoke ID", Short: "Mark an object as deactivated or compromised",
+		Long: `Revokes an object. It no longer encrypts, and products that check its state,
+such as MongoDB, shut down. Clients can still fetch it and decrypt with it: to
+stop that, use 'lockstep kmip client revoke'.`,
+		Example: "  lockstep kmip revoke " + exampleID})
+	cmd.Flags().BoolVar(&r.Compromised, "compromised", false, "record that the value may have been disclosed")
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeactivateObject, (*client.Client).DeactivateObject), r,
+		cli.ArgsInto(&r.ObjectID), printObject)
+}
+
 func (a commands) restore() *cobra.Command {
 	r := &kms.RestoreObjectRequest{}
-	cmd := &cobra.Command{Use: "restore ID", Short: "Bring back an object that a client has destroyed",
-		Long: `Brings back an object within 30 days of its destruction, with its id, its name
-and the state that it had. After that, only a backup has it. An object that a
-rejoin has hidden can be restored at any time.`,
+	cmd := &cobra.Command{Use: "restore ID", Short: "Restore an object that a client has destroyed",
+		Long: `Restores an object within 30 days of its destruction, with its previous ID, name
+and state. After 30 days, you can recover it only from a backup. When a node
+rejoins after a failover or recovery, the cluster can hide objects that were
+destroyed on that node. You can restore those objects at any time.`,
 		Example: "  lockstep kmip restore " + exampleID}
-	cmd.Flags().BoolVar(&r.Active, "active", false, "also make it Active again, as MongoDB needs")
+	cmd.Flags().BoolVar(&r.Active, "active", false, "also reactivate the object, which MongoDB requires")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRestoreObject, (*client.Client).RestoreObject), r,
 		cli.ArgsInto(&r.ObjectID), printObject)
 }
 
 func (a commands) rename() *cobra.Command {
 	r := &kms.RenameObjectRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "rename ID NAME", Short: "Give an object another name",
+	cmd := cli.Grave(&cobra.Command{Use: "rename ID NAME", Short: "Rename an object",
 		Long: `Renames an object, for example to free its name for one that you restore.
 A product that looks for its key by the old name no longer finds this object.`,
 		Example: "  lockstep kmip rename " + exampleID + " orders-old"})

@@ -39,12 +39,13 @@ func Command(a *cli.App) *cobra.Command {
 	var socket, key, credentials string
 	cmd := &cobra.Command{Use: "kubernetes --socket PATH --key KEY", Short: "Run the KMS v2 plugin for a Kubernetes API server", Args: cli.Exactly(),
 		Long: `Serves the Kubernetes KMS v2 API on a Unix socket until it is stopped. Run one
-next to each API server. It needs kms:Encrypt and kms:Decrypt on a symmetric key.
+plugin next to each API server. It needs kms:Encrypt and kms:Decrypt on a
+symmetric key.
 
-List all nodes in LOCKSTEP_ADDR: if one is slow or down, the next is asked in
-time. The credentials file and certificates are read for every call, so they can
-be replaced without a restart. The log goes to standard error. With --site, the
-nodes of that site are asked first.
+List all nodes in LOCKSTEP_ADDR: if one is slow or down, the plugin tries the
+next before the call times out. The credentials file and certificates are read
+for every call, so they can be replaced without a restart. The log goes to
+standard error. With --site, the nodes of that site are tried first.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep kubernetes --socket /run/lockstep-kubernetes/kms.sock --key alias/k8s",
@@ -77,7 +78,7 @@ nodes of that site are asked first.
 		},
 	}
 	cmd.Flags().StringVar(&socket, "socket", "", "`path` of the Unix socket; only this user and root can connect")
-	cmd.Flags().StringVar(&key, "key", "", "the key that encrypts")
+	cmd.Flags().StringVar(&key, "key", "", "key to encrypt with")
 	cli.CredentialsVar(cmd, &credentials)
 	return cli.Calls(a.ClientFlags(cmd), kms.OpEncrypt.Name, kms.OpDecrypt.Name)
 }
@@ -96,7 +97,8 @@ func loadClientConfig(a *cli.App, credentials string) (client.Config, error) {
 		return client.Config{}, err
 	}
 	if !a.HasIdentity() {
-		return client.Config{}, errors.New("no access key is set: give --credentials, or set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY")
+		return client.Config{}, errors.New("no access key is set: use --credentials, or set LOCKSTEP_ACCESS_KEY_ID " +
+			"and LOCKSTEP_SECRET_ACCESS_KEY")
 	}
 	cfg, err := a.ClientConfig()
 	if err == nil {

@@ -108,7 +108,8 @@ func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.E
 func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.DecryptResponse, error) {
 	arn, _, found := strings.Cut(r.KeyId, idSeparator)
 	if ref, err := kms.ParseKeyRef(arn); !found || err != nil || ref.ID == "" {
-		return nil, status.Error(codes.InvalidArgument, "the key_id was not made by this plugin: only the plugin that wrote the object can read it")
+		return nil, status.Error(codes.InvalidArgument, "the key_id was not created by this plugin: only the plugin "+
+			"that wrote the object can read it")
 	}
 	call := callLabel("Decrypt", r.Uid)
 	answer, err := callCluster(ctx, p.nodes, arn, call,

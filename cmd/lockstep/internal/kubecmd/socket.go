@@ -25,7 +25,8 @@ func listen(path string) (net.Listener, error) {
 		return nil, cli.UsageErrorf(
 			"--socket must be a file: any process on the host could decrypt through an abstract socket")
 	case len(path) > maxSocketPath:
-		return nil, cli.UsageErrorf("--socket has %d bytes, and a socket's path can have %d", len(path), maxSocketPath)
+		return nil, cli.UsageErrorf("--socket is %d bytes long, but a socket path can have at most %d",
+			len(path), maxSocketPath)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err

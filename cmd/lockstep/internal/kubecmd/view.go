@@ -12,7 +12,7 @@ type logPosition struct{ epoch, index uint64 }
 
 func parsePosition(s string) (p logPosition, err error) {
 	if _, err := fmt.Sscanf(s, "%d.%d", &p.epoch, &p.index); err != nil {
-		return p, errors.New("the answer has no Lockstep-Index header: a proxy must pass it on")
+		return p, errors.New("the response has no Lockstep-Index header: a proxy must forward this header")
 	}
 	return p, nil
 }
@@ -41,7 +41,7 @@ func (s materialObservation) isOlderThan(known materialObservation) bool {
 	return s.baseKeyID() != known.baseKeyID() && !s.position.after(known.position)
 }
 
-var errStaleNode = errors.New("it has not seen the latest change of the key; if the cluster was replaced, " +
+var errStaleNode = errors.New("the node has not seen the latest change to the key; if the cluster was replaced, " +
 	"restart the plugin")
 
 // keyState is the plugin's single record of which key material is current.

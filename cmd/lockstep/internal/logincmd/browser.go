@@ -25,7 +25,7 @@ func (a commands) awaitBrowser(ctx context.Context, page string, query url.Value
 	redeem func(code string) error) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return fmt.Errorf("%w: --paste needs no port", err)
+		return fmt.Errorf("%w: use --paste to log in without a local port", err)
 	}
 	back := &wayBack{state: rand.Text(), redeem: redeem, done: make(chan error, 1)}
 	server := &http.Server{Handler: back, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10}
@@ -39,13 +39,13 @@ func (a commands) awaitBrowser(ctx context.Context, page string, query url.Value
 	if open && a.openBrowser(page) == nil {
 		invitation = "Sign in in your browser. If it does not open, go to:"
 	}
-	fmt.Fprintf(a.Err, "%s\n\n  %s\n\nWaiting for you. For a browser on another machine, stop and use --paste.\n",
+	fmt.Fprintf(a.Err, "%s\n\n  %s\n\nWaiting for sign-in. For a browser on another machine, rerun with --paste.\n",
 		invitation, page)
 	select {
 	case err := <-back.done:
 		return err
 	case <-time.After(loginPatience):
-		return errors.New("the browser did not come back within 10 minutes, so you are not logged in")
+		return errors.New("the browser sign-in did not finish within 10 minutes, so you are not logged in")
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -99,7 +99,8 @@ const resultPage = `<!doctype html>
 func (b *wayBack) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	query := q.URL.Query()
 	if subtle.ConstantTimeCompare([]byte(query.Get("state")), []byte(b.state)) != 1 {
-		showResult(w, http.StatusBadRequest, "This is another login", "Open the address that the terminal shows.")
+		showResult(w, http.StatusBadRequest, "This page belongs to a different login",
+			"Open the address that the terminal shows.")
 		return
 	}
 	b.once.Do(func() {
@@ -111,7 +112,7 @@ func (b *wayBack) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	if b.outcome == nil {
 		showResult(w, http.StatusOK, "You are logged in", "Close this tab, and go back to the terminal.")
 	} else {
-		showResult(w, http.StatusForbidden, "You are not logged in", "The terminal says why. Close this tab.")
+		showResult(w, http.StatusForbidden, "You are not logged in", "See the terminal for details. Close this tab.")
 	}
 	select {
 	case b.done <- b.outcome:

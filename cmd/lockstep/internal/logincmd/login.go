@@ -39,10 +39,10 @@ func (a commands) login() *cobra.Command {
 	cmd := &cobra.Command{Use: "login [ROLE]", Short: "Log in at your identity provider, in a browser",
 		Args: cobra.MaximumNArgs(1),
 		Long: `Opens the console in a browser, where you sign in at your account's identity
-provider and confirm. Later commands use the role's session until it expires,
-and the audit trail shows them under your name. Credentials in the environment
-win over a login. 'lockstep credentials' hands the session to AWS's and Vault's
-clients.
+provider and confirm the login. Later commands use the role's session until it
+expires, and the audit log shows them under your name. Credentials in the
+environment override a login. 'lockstep credentials' passes the session to AWS
+and Vault clients.
 
 ROLE is a name or an ARN; the default is the profile's role. Over SSH, the
 browser shows a code for you to paste. BROWSER names the program to open.`,
@@ -57,22 +57,22 @@ browser shows a code for you to paste. BROWSER names the program to open.`,
 			return a.runLogin(cmd.Context(), o)
 		}}
 	f := cmd.Flags()
-	f.DurationVar(&o.duration, "duration", 0, "how long the session lasts, from 15m (default: the role's longest)")
+	f.DurationVar(&o.duration, "duration", 0, "session duration, at least 15m (default: the role's maximum)")
 	f.BoolVar(&o.paste, "paste", false, "use a browser on another machine, and paste the code that it shows")
 	f.BoolVar(&o.noBrowser, "no-browser", false, "only print the address to open")
-	f.StringVar(&o.console, "console", "", "`URL` under which browsers reach the console (default: a node's)")
+	f.StringVar(&o.console, "console", "", "`URL` at which browsers reach the console (default: a node's address)")
 	return cli.Calls(cmd, "RedeemLogin")
 }
 
 func (o *loginOptions) check() error {
 	switch {
 	case o.role == "":
-		return cli.UsageErrorf("ROLE is missing: name the role to take after signing in at your identity provider; " +
-			"a cluster without a provider has only access keys")
+		return cli.UsageErrorf("ROLE is missing: specify the role to assume after signing in at your identity " +
+			"provider; a cluster without a provider has only access keys")
 	case o.duration != 0 && (o.duration < 15*time.Minute || o.duration > 12*time.Hour):
-		return cli.UsageErrorf("--duration is from 15m to 12h")
+		return cli.UsageErrorf("--duration must be from 15m to 12h")
 	case o.console != "" && !profile.IsURL(o.console):
-		return cli.UsageErrorf("--console is a URL such as https://kms.example.com")
+		return cli.UsageErrorf("--console must be a URL such as https://kms.example.com")
 	}
 	return nil
 }
@@ -169,8 +169,8 @@ func (a commands) checkNode(ctx context.Context, addr string) error {
 	return err
 }
 
-var errNoProvider = errors.New("this account has no identity provider to log in at: use an access key, or connect " +
-	"one with 'lockstep oidc-provider create URL --client-id ID --tag " + kms.ConsoleTag + "=ID'")
+var errNoProvider = errors.New("this account has no identity provider: use an access key, or add a provider with " +
+	"'lockstep oidc-provider create URL --client-id ID --tag " + kms.ConsoleTag + "=ID'")
 
 // checkConsole checks that a node's page for logins would send a browser on to a provider. The page stores nothing.
 func (a commands) checkConsole(ctx context.Context, addr string, o loginOptions) error {
@@ -196,11 +196,11 @@ func (a commands) checkConsole(ctx context.Context, addr string, o loginOptions)
 	case kms.CodeIssuerUnreachable:
 		return errors.New("the node cannot reach the identity provider; its log has the reason")
 	case kms.CodeInvalidARN:
-		return errors.New("the role or the account is not a valid name")
+		return errors.New("the role name or account name is not valid")
 	}
 	if answer.StatusCode == http.StatusNotFound && o.console == "" {
 		return errors.New("a login needs the console, but the node has 'console: false' or runs an older release; " +
-			"--console names another address")
+			"specify another address with --console")
 	}
 	return nil
 }
@@ -223,7 +223,7 @@ func (a commands) awaitPaste(page string, redeem func(code string) error) error 
 
 func (a commands) printLogin(l *profile.Login) error {
 	if source := a.GivenIdentity().Source; source != "" {
-		fmt.Fprintf(a.Err, "lockstep: %s wins over this login for as long as it is set\n", source)
+		fmt.Fprintf(a.Err, "lockstep: %s overrides this login for as long as it is set\n", source)
 	}
 	if !l.Is(profile.Role{Account: a.FlagOrEnv("", "LOCKSTEP_ACCOUNT", "")}) {
 		fmt.Fprintf(a.Err, "lockstep: commands use this login only with --account %s\n", l.Account())
@@ -237,11 +237,12 @@ func (a commands) printLogin(l *profile.Login) error {
 
 func (a commands) credentials() *cobra.Command {
 	var process, export, token bool
-	cmd := &cobra.Command{Use: "credentials [ROLE]", Short: "Print your login for AWS's and Vault's clients",
+	cmd := &cobra.Command{Use: "credentials [ROLE]", Short: "Print session credentials for AWS and Vault clients",
 		Args: cobra.MaximumNArgs(1),
-		Long: `Prints the session of 'lockstep login' for the role, or else of your newest
-login. It asks neither you nor the cluster, and fails at once without a login.
-In ~/.aws/config, name the profile, so that the session never goes elsewhere:
+		Long: `Prints the credentials that 'lockstep login' stored for the role, or by default
+for your latest login. The command does not prompt or contact the cluster, and
+fails if you are not logged in. In ~/.aws/config, name the profile, so that the
+session is never sent to another cluster:
 
   credential_process = lockstep credentials --profile prod --credential-process`,
 		Example: `  lockstep credentials admin --profile prod --credential-process
@@ -249,7 +250,7 @@ In ~/.aws/config, name the profile, so that the session never goes elsewhere:
   eval "$(lockstep credentials --export)"`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if a.WantsJSON() == (process || export || token) {
-				return cli.UsageErrorf("give one of --credential-process, --export, --token and -o json")
+				return cli.UsageErrorf("specify one of --credential-process, --export, --token and -o json")
 			}
 			l, err := a.validLogin(profile.ParseRole(strings.Join(args, ""), a.Account()))
 			if err != nil {

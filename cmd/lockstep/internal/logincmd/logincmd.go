@@ -38,7 +38,8 @@ func (a commands) whoami() *cobra.Command {
   --client-cert or LOCKSTEP_CLIENT_CERT
   your newest 'lockstep login' for this profile and cluster
   the profile's credentials
-  the profile's certificate`,
+  the profile's certificate
+  LOCKSTEP_ROLE and LOCKSTEP_WEB_IDENTITY_TOKEN_FILE`,
 		Example: "  lockstep whoami\n  lockstep whoami --profile prod",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()

@@ -181,7 +181,7 @@ func (p *person) addProfile(name string, n *node) {
 	if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 		p.Fatal(err)
 	}
-	p.sees("profile add "+name+" --addr "+n.URL+" --credentials "+file, "Profile "+name+" is")
+	p.sees("profile add "+name+" --addr "+n.URL+" --credentials "+file, "Profile "+name+" ")
 }
 
 func TestFlagsWinOverVariablesAndVariablesOverProfiles(t *testing.T) {
@@ -196,11 +196,11 @@ func TestFlagsWinOverVariablesAndVariablesOverProfiles(t *testing.T) {
 	p.sees("profile use test", "now the default")
 	p.presents("whoami", test, "test")
 
-	p.sees("profile add test --addr "+prod.URL, "exists already")
-	p.sees("profile add ../x --addr "+prod.URL, "is not a name")
+	p.sees("profile add test --addr "+prod.URL, "already exists")
+	p.sees("profile add ../x --addr "+prod.URL, "is not a valid profile name")
 	p.sees("profile set test --addr kms1", "is not a URL")
 	p.sees("whoami --profile tset", "there is no profile tset, only prod, test")
-	p.sees("profile remove test", "is removed")
+	p.sees("profile remove test", "was removed")
 	p.sees("profile show", "there is no default profile")
 }
 
@@ -211,14 +211,14 @@ func TestAStoredIdentityStaysWithItsCluster(t *testing.T) {
 		p.presents("whoami --addr "+prod.URL+"/", prod, stored)
 		p.presents("whoami --addr "+other.URL, other, "")
 		p.presents("whoami --profile prod --addr "+other.URL+","+prod.URL, other, "")
-		p.sees("LOCKSTEP_ADDR="+other.URL+" whoami --profile prod", "LOCKSTEP_ADDR wins over profile prod")
+		p.sees("LOCKSTEP_ADDR="+other.URL+" whoami --profile prod", "LOCKSTEP_ADDR overrides profile prod")
 		p.sees("login admin", "You are logged in")
 	}
 	p.sees("login elsewhere --addr "+other.URL, "You are logged in")
-	p.sees("LOCKSTEP_ADDR="+other.URL+" credentials --token --profile prod", "FAILED: LOCKSTEP_ADDR wins")
+	p.sees("LOCKSTEP_ADDR="+other.URL+" credentials --token --profile prod", "FAILED: LOCKSTEP_ADDR overrides")
 	third := newNode(t)
 	p.presents("whoami --addr "+third.URL, third, "")
-	p.sees("profile set prod --credentials= --addr "+third.URL, "is changed")
+	p.sees("profile set prod --credentials= --addr "+third.URL, "was updated")
 	p.presents("whoami", third, "")
 }
 
@@ -235,7 +235,7 @@ func TestLoginAndLogout(t *testing.T) {
 	p.presents("whoami --account 111122223333", n, "prod")
 	p.sees("whoami -o json", `"source": "lockstep login"`)
 	p.sees("credentials arn:aws:iam::000000000000:role/admin --credential-process", `"SessionToken": "admin"`)
-	p.sees("LOCKSTEP_SESSION_TOKEN=own login admin", "LOCKSTEP_SESSION_TOKEN wins over this login")
+	p.sees("LOCKSTEP_SESSION_TOKEN=own login admin", "LOCKSTEP_SESSION_TOKEN overrides this login")
 	p.presents("LOCKSTEP_SESSION_TOKEN=own whoami", n, "Bearer own")
 	files, _ := filepath.Glob(filepath.Join(p.env["XDG_CONFIG_HOME"], "lockstep", "logins", "*"))
 	for _, file := range files {
@@ -283,8 +283,8 @@ func TestOnlyTheConsolesAnswerEndsALogin(t *testing.T) {
 func TestAnIdentityFromTheEnvironmentDoesNotStraySilently(t *testing.T) {
 	p, n := newPerson(t), newNode(t)
 	p.addProfile("prod", n)
-	p.sees("LOCKSTEP_ACCESS_KEY_ID=own whoami", "goes to the default profile", "LOCKSTEP_PROFILE=prod")
-	if out := p.run("LOCKSTEP_ACCESS_KEY_ID=own LOCKSTEP_PROFILE=prod whoami"); strings.Contains(out, "goes to") {
+	p.sees("LOCKSTEP_ACCESS_KEY_ID=own whoami", "is used with the default profile", "LOCKSTEP_PROFILE=prod")
+	if out := p.run("LOCKSTEP_ACCESS_KEY_ID=own LOCKSTEP_PROFILE=prod whoami"); strings.Contains(out, "is used with") {
 		t.Error(out)
 	}
 	p.sees("LOCKSTEP_ADDR=https://kms credentials --token", "run 'lockstep login ROLE --addr https://kms'")
@@ -299,14 +299,14 @@ func TestALoginDoesNotGiveWaySilently(t *testing.T) {
 	p, n, added := newPerson(t), newNode(t), newNode(t)
 	p.addProfile("prod", n)
 	p.sees("login admin", "You are logged in")
-	p.sees("profile set prod --addr "+added.URL, "is changed")
+	p.sees("profile set prod --addr "+added.URL, "was updated")
 	p.presents("whoami", added, "Bearer none")
 	added.set(func() { added.lasts = -1 })
-	p.sees("whoami", "older than the profile's addresses: run 'lockstep login admin'")
+	p.sees("whoami", "predates a change to the profile's addresses: run 'lockstep login admin'")
 	p.sees("logout", "out of the role admin")
 	p.presents("whoami", added, "prod")
 
-	p.sees("profile set prod --account 111122223333 --addr "+n.URL, "is changed")
+	p.sees("profile set prod --account 111122223333 --addr "+n.URL, "was updated")
 	p.sees("login admin --account 000000000000", "only with --account 000000000000")
 }
 
@@ -314,7 +314,7 @@ func TestAProfilesCredentialsMustFitIt(t *testing.T) {
 	p, n, file := newPerson(t), newNode(t), filepath.Join(t.TempDir(), "key")
 	for content, want := range map[string]string{
 		"LOCKSTEP_CLIENT_CERT=a.pem":                          "neither an access key nor a token",
-		"LOCKSTEP_SESSION_TOKEN=t\nLOCKSTEP_ADDR=https://kms": "not the profile's",
+		"LOCKSTEP_SESSION_TOKEN=t\nLOCKSTEP_ADDR=https://kms": "differs from the profile's",
 		"LOCKSTEP_SESSION_TOKEN=t\nLOCKSTEP_ADDR=" + n.URL:    "the credentials of profile",
 	} {
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -17,7 +18,7 @@ import (
 
 func (a commands) logout() *cobra.Command {
 	var all bool
-	cmd := &cobra.Command{Use: "logout", Short: "End your logins for this cluster", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "logout", Short: "Log out of this cluster", Args: cobra.NoArgs,
 		Long: `Deletes the logins for this profile and cluster from this machine, and revokes
 their sessions, so that exported copies stop working too. If the cluster cannot
 be reached, the logins are still deleted, and the exit status is 1.`,
@@ -45,7 +46,7 @@ be reached, the logins are still deleted, and the exit status is 1.`,
 			}
 			return a.printLogout(removed)
 		}}
-	cmd.Flags().BoolVar(&all, "all", false, "end the logins of all profiles and clusters")
+	cmd.Flags().BoolVar(&all, "all", false, "log out of all profiles and clusters")
 	return a.ClientFlags(cli.Calls(cmd, kms.OpRevokeOwnSession.Name))
 }
 
@@ -57,13 +58,13 @@ func (a commands) printLogout(removed []*profile.Login) error {
 	others := slices.DeleteFunc(a.Store().Logins(), (*profile.Login).Expired)
 	return a.Print(map[string]any{"logins": entries}, func(w io.Writer) {
 		if len(entries) == 0 {
-			fmt.Fprintln(w, "You were not logged in here.")
+			fmt.Fprintln(w, "You were not logged in to this cluster.")
 		}
 		for _, e := range entries {
 			cli.Row(w, fmt.Sprintf("%s is logged out of the role %s.", e.Person, e.Role))
 		}
 		if len(others) > 0 {
-			fmt.Fprintln(w, "Logins of other profiles or clusters remain; --all forgets them too.")
+			fmt.Fprintln(w, "Logins of other profiles or clusters remain; --all removes them too.")
 		}
 	})
 }
@@ -73,11 +74,14 @@ func (a commands) revoke(ctx context.Context, l profile.Login, session kms.Sessi
 	l.Session = session
 	c, err := a.ConnectAs(&l)
 	if err == nil {
-		err = c.RevokeOwnSession(ctx)
+		var meta client.Meta
+		err = c.RevokeOwnSession(ctx, client.WithMeta(&meta))
+		a.SayAwaited(&meta)
 	}
 	if err == nil || kms.CodeOf(err) == kms.CodeUnauthenticated {
 		return nil
 	}
-	return fmt.Errorf("the login for %s is deleted here but not revoked, so a copy of it works until %s, unless an "+
-		"administrator revokes the role's sessions: %w", l.Asked.Name, l.Session.Expiration.Format(time.RFC3339), err)
+	return fmt.Errorf("the login for %s was deleted locally but not revoked, so a copy of it works until %s, unless "+
+		"an administrator revokes the role's sessions: %w",
+		l.Asked.Name, l.Session.Expiration.Format(time.RFC3339), err)
 }

@@ -17,15 +17,16 @@ import (
 )
 
 func (a commands) profile() *cobra.Command {
-	return cli.Group("profile", "Remember clusters, and choose among them",
+	return cli.Group("profile", "Manage connection profiles for clusters",
 		`A profile holds the addresses of a cluster, its CA and an identity. Commands use
-the profile that --profile or LOCKSTEP_PROFILE names, or else the default one.
-A value with a slash is a path, such as the folder 'operator' that 'lockstep
-setup' writes. Flags win over variables, and variables over a profile.
+the profile that --profile or LOCKSTEP_PROFILE names, or else the default
+profile. A profile name that contains a slash is read as a path. For example,
+prod/operator selects a profile folder that 'lockstep setup' wrote. Flags
+override environment variables, which override the profile.
 
-A profile's certificate, credentials, tokens and logins go only to the
-profile's own addresses. Profiles lie in $XDG_CONFIG_HOME/lockstep, by default
-~/.config/lockstep.`,
+A profile's certificate, credentials, tokens and logins are sent only to the
+profile's own addresses. Profiles are stored in $XDG_CONFIG_HOME/lockstep, by
+default ~/.config/lockstep.`,
 		a.profileAdd(), a.profileSet(), a.profileList(), a.profileShow(), a.profileUse(), a.profileRemove())
 }
 
@@ -41,14 +42,14 @@ func settingsOf(p *profile.Profile) []setting {
 		{"from", "`path` of a profile that supplies the settings you leave out", &p.From, true},
 		{"cacert", "PEM `file` of the CA that signed the nodes' certificates", &p.CACert, true},
 		{"client-cert", "PEM `file` of a client certificate", &p.ClientCert, true},
-		{"client-key", "PEM `file` of its key", &p.ClientKey, true},
+		{"client-key", "PEM `file` of the client certificate's private key", &p.ClientKey, true},
 		{"credentials", "`file` with LOCKSTEP_* lines, or the output of 'access-key create -o json'",
 			&p.Credentials, true},
 		{"region", "region", &p.Region, false},
 		{"site", "site whose nodes are preferred", &p.Site, false},
 		{"account", "account of the client certificate or the role", &p.Account, false},
 		{"role", "role that 'lockstep login' asks for", &p.Role, false},
-		{"console", "`URL` of the console for 'lockstep login', if it is not a node's", &p.Console, false},
+		{"console", "`URL` of the console for 'lockstep login', if not a node's address", &p.Console, false},
 	}
 }
 
@@ -83,7 +84,7 @@ func saveProfile(cmd *cobra.Command, p *profile.Profile) error {
 	case len(p.Addrs) == 0 && p.From == "":
 		return cli.UsageErrorf("a profile needs --addr or --from")
 	case p.From == p.File:
-		return cli.UsageErrorf("--from names the profile itself")
+		return cli.UsageErrorf("--from must name a different profile")
 	}
 	if _, err := p.Marshal(); err != nil {
 		return cli.AsUsageError(err)
@@ -95,9 +96,9 @@ func saveProfile(cmd *cobra.Command, p *profile.Profile) error {
 }
 
 func (a commands) profileAdd() *cobra.Command {
-	cmd := &cobra.Command{Use: "add NAME", Short: "Make a profile", Args: cli.Exactly("NAME"),
-		Long: `Makes a profile. Your first profile becomes the default one. The profile stores
-the paths of files, so they have to stay where they are.`,
+	cmd := &cobra.Command{Use: "add NAME", Short: "Create a profile", Args: cli.Exactly("NAME"),
+		Long: `Creates a profile. Your first profile becomes the default one. The profile
+stores file paths, so do not move the files.`,
 		Example: `  lockstep profile add prod --from cluster/operator
   lockstep profile add test --addr https://kms1:8200,https://kms2:8200 \
     --cacert ca.pem --role admin`,
@@ -108,7 +109,7 @@ the paths of files, so they have to stay where they are.`,
 				return err
 			}
 			if _, err := os.Lstat(file); err == nil {
-				return fmt.Errorf("profile %s exists already: 'lockstep profile set %[1]s' changes it", name)
+				return fmt.Errorf("profile %s already exists: change it with 'lockstep profile set %[1]s'", name)
 			}
 			first := len(store.Names()) == 0
 			if err := saveProfile(cmd, &profile.Profile{File: file}); err != nil {
@@ -117,7 +118,7 @@ the paths of files, so they have to stay where they are.`,
 			if first {
 				return a.useProfile(name)
 			}
-			return a.say("Profile %s is added. Name it with --profile %[1]s.", name)
+			return a.say("Profile %s was added. Select it with --profile %[1]s.", name)
 		}}
 	settingFlags(cmd)
 	return a.OutputFlag(cmd)
@@ -125,12 +126,13 @@ the paths of files, so they have to stay where they are.`,
 
 func (a commands) profileSet() *cobra.Command {
 	cmd := &cobra.Command{Use: "set NAME", Short: "Change settings of a profile", Args: cli.Exactly("NAME"),
-		Long:              "Changes the settings that you give. An empty value removes one. NAME may be a path.",
+		Long: "Changes the settings that you specify. An empty value removes a setting. NAME " +
+			"may be a path.",
 		Example:           "  lockstep profile set prod --role admin\n  lockstep profile set prod --region=",
 		ValidArgsFunction: a.CompleteProfiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().NFlag() == 0 {
-				return cli.UsageErrorf("there is nothing to change: give a setting such as --addr")
+				return cli.UsageErrorf("there is nothing to change: specify a setting such as --addr")
 			}
 			p, err := a.Store().Find(args[0])
 			if err != nil {
@@ -139,7 +141,7 @@ func (a commands) profileSet() *cobra.Command {
 			if err := saveProfile(cmd, p); err != nil {
 				return err
 			}
-			return a.say("Profile %s is changed.", args[0])
+			return a.say("Profile %s was updated.", args[0])
 		}}
 	settingFlags(cmd)
 	return a.OutputFlag(cmd)
@@ -215,7 +217,7 @@ func (a commands) profileList() *cobra.Command {
 
 func printProfiles(w io.Writer, all []profileEntry) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "There is no profile: 'lockstep profile add' makes one.")
+		fmt.Fprintln(w, "There are no profiles. Create one with 'lockstep profile add'.")
 		return
 	}
 	cli.Row(w, "NAME", "DEFAULT", "ADDRESS", "LOGGED IN AS")
@@ -272,7 +274,7 @@ func (a commands) profileUse() *cobra.Command {
 		ValidArgsFunction: a.CompleteProfiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if none == (len(args) == 1) {
-				return cli.UsageErrorf("give either NAME or --none")
+				return cli.UsageErrorf("specify either NAME or --none")
 			}
 			if none {
 				if err := a.Store().SetDefault(""); err != nil {
@@ -285,7 +287,7 @@ func (a commands) profileUse() *cobra.Command {
 			}
 			return a.useProfile(args[0])
 		}}
-	cmd.Flags().BoolVar(&none, "none", false, "have no default profile")
+	cmd.Flags().BoolVar(&none, "none", false, "unset the default profile")
 	return a.OutputFlag(cmd)
 }
 
@@ -295,20 +297,20 @@ func (a commands) useProfile(name string) error {
 	}
 	for _, variable := range []string{"LOCKSTEP_PROFILE", "LOCKSTEP_ADDR"} {
 		if a.Env(variable) != "" {
-			fmt.Fprintf(a.Err, "lockstep: %s is set, and wins over the default profile\n", variable)
+			fmt.Fprintf(a.Err, "lockstep: %s is set, and overrides the default profile\n", variable)
 		}
 	}
 	return a.say("Profile %s is now the default.", name)
 }
 
 func (a commands) profileRemove() *cobra.Command {
-	return a.OutputFlag(&cobra.Command{Use: "remove NAME", Short: "Forget a profile and its logins",
-		Long: "Forgets a profile and its logins. The files that the profile names stay.",
+	return a.OutputFlag(&cobra.Command{Use: "remove NAME", Short: "Remove a profile and its logins",
+		Long: "Removes a profile and its logins. Files that the profile refers to are not deleted.",
 		Args: cli.Exactly("NAME"), Example: "  lockstep profile remove test", ValidArgsFunction: a.CompleteProfiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := a.Store().Remove(args[0]); err != nil {
 				return err
 			}
-			return a.say("Profile %s is removed.", args[0])
+			return a.say("Profile %s was removed.", args[0])
 		}})
 }

@@ -20,21 +20,23 @@ import (
 func (a commands) aws() *cobra.Command {
 	m := &awsMigration{app: a.App}
 	var keys []string
-	cmd := &cobra.Command{Use: "aws", Short: "Recreate the keys of an AWS account here", Args: cli.Exactly(),
-		Long: `Reads the customer managed keys in one region of an AWS account, and creates keys
-here with the same spec, policy, aliases, tags, grants, rotation and state. AWS
-exports no key material, so the new keys have their own: move ciphertexts with
-'lockstep migrate aws re-encrypt'. Nothing at AWS is changed.
+	cmd := &cobra.Command{Use: "aws", Short: "Recreate the keys of an AWS account in this cluster", Args: cli.Exactly(),
+		Long: `Reads the customer managed keys in one region of an AWS account, and creates
+keys in Lockstep with the same spec, policy, aliases, tags, grants, rotation and
+state. AWS does not export key material, so the new keys have new material.
+Migrate ciphertexts with 'lockstep migrate aws re-encrypt'. Nothing at AWS is
+changed.
 
-It is safe to run again: it completes unfinished keys and leaves the rest alone.
-The exit status is 1 if a key has problems.
+You can safely run the command again. It completes unfinished keys and leaves
+the rest alone. The exit status is 1 if a key has problems.
 
-AWS is reached with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and
-if they are set, AWS_SESSION_TOKEN, AWS_ENDPOINT_URL_KMS and AWS_CA_BUNDLE.`,
+The command connects to AWS with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and
+AWS_REGION. It also uses AWS_SESSION_TOKEN, AWS_ENDPOINT_URL_KMS and
+AWS_CA_BUNDLE if they are set.`,
 		Example: "  lockstep migrate aws --dry-run\n  lockstep migrate aws\n  lockstep migrate aws --key alias/app --key alias/signer",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return m.run(cmd.Context(), keys) },
 	}
-	cmd.Flags().StringArrayVar(&keys, "key", nil, "only this key of AWS, by id, ARN or alias; repeatable")
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "migrate only this AWS key (ID, ARN or alias); repeatable")
 	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "read and report, but create nothing")
 	cmd.Flags().BoolVar(&m.useDefaultPolicy, "default-policy", false,
 		"with --key: drop the key's policy, Deny statements included")
@@ -73,7 +75,8 @@ func (m *awsMigration) checkSourceIsNotThisCluster(ctx context.Context, key stri
 	ref, _ := kms.ParseKeyRef(there.ARN) // describe has already validated the ARN.
 	if here, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: ref.ID}); err == nil &&
 		here.Key.ARN == there.ARN {
-		return errors.New("the AWS variables lead to this very cluster: unset AWS_ENDPOINT_URL_KMS and AWS_ENDPOINT_URL, and set your AWS credentials")
+		return errors.New("the AWS variables point to this cluster: unset AWS_ENDPOINT_URL_KMS and AWS_ENDPOINT_URL, " +
+			"and set your AWS credentials")
 	}
 	return nil
 }
@@ -99,7 +102,7 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 		outcomes = append(outcomes, o)
 		err := m.migrate(ctx, o)
 		if kms.CodeOf(err) == kms.CodeMalformedPolicy {
-			err = fmt.Errorf("%w; to migrate it without its policy, give --key and --default-policy", err)
+			err = fmt.Errorf("%w; to migrate it without its policy, use --key and --default-policy", err)
 		}
 		o.addProblem("not migrated", err)
 		if !m.app.WantsJSON() { // Print each outcome immediately, to show progress.
@@ -109,7 +112,7 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 		}
 		if isFatalAWSError(err) {
 			_ = m.summarize(outcomes) // err is more informative than the summary's error.
-			return fmt.Errorf("stopped at key %d of %d; run it again to continue: %w", i+1, len(keys), err)
+			return fmt.Errorf("stopped at key %d of %d; run the command again to continue: %w", i+1, len(keys), err)
 		}
 	}
 	return m.summarize(outcomes)

@@ -42,7 +42,7 @@ func (t *awsAccessTranslator) translatePrincipal(s string) string {
 		return moved
 	}
 	if awsAccountID.MatchString(account) {
-		t.note("account %s is named, which here means this cluster's account with that id", account)
+		t.note("the reference to account %s now means the Lockstep account with that ID", account)
 	}
 	return s
 }
@@ -110,7 +110,7 @@ func (t *awsAccessTranslator) translatePolicy(text string) (kms.PolicyDocument, 
 	// Refuse a policy that names a principal which could not be translated. A Deny for that principal would silently
 	// stop applying.
 	if t.translateValue("", document); t.untranslatableValue != "" {
-		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches nobody here",
+		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches no identity in Lockstep",
 			t.untranslatableValue)
 	}
 	if !t.changed {
@@ -147,7 +147,7 @@ func (t *awsAccessTranslator) translateGrant(g awsGrant) (*kms.CreateGrantReques
 	decoder := json.NewDecoder(strings.NewReader(string(encoded)))
 	decoder.DisallowUnknownFields()
 	if decoder.Decode(&known) != nil || known.EncryptionContextEquals != nil && len(known.EncryptionContextEquals) == 0 {
-		return nil, errors.New("its constraint cannot be enforced here: " + string(encoded))
+		return nil, errors.New("its constraint cannot be enforced in Lockstep: " + string(encoded))
 	}
 	if len(known.EncryptionContextEquals)+len(known.EncryptionContextSubset) > 0 {
 		r.Constraints = (*kms.GrantConstraints)(&known)

@@ -63,7 +63,7 @@ func (c awsCopies) lookup(original string) (awsCopy, error) {
 	case 1:
 		return found[0], nil
 	default:
-		return awsCopy{}, fmt.Errorf("both %s and %s claim to come from %s: remove the tag %s from the wrong one",
+		return awsCopy{}, fmt.Errorf("both %s and %s are tagged as copies of %s: remove the tag %s from the wrong key",
 			found[0].arn, found[1].arn, original, migratedFromTag)
 	}
 }

@@ -33,7 +33,7 @@ func (o *awsOutcome) addNote(format string, args ...any) {
 // addProblem records err as a problem, unless it is nil.
 func (o *awsOutcome) addProblem(what string, err error) {
 	if kms.CodeOf(err) == kms.CodeKeyDisabled {
-		err = fmt.Errorf("%w: enable the key here, and run the command again", err)
+		err = fmt.Errorf("%w: enable the key in Lockstep, and run the command again", err)
 	}
 	if err != nil {
 		o.Problems = append(o.Problems, what+": "+cli.OneLine(err))
@@ -118,19 +118,19 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 	switch {
 	case k.Origin == kms.OriginExternal:
 		r.Origin = k.Origin
-		o.addNote("its material was imported into AWS: import it here too, with 'lockstep key import'")
+		o.addNote("its material was imported into AWS: import it into Lockstep too, with 'lockstep key import'")
 		if k.ValidTo != 0 {
-			o.addNote("its material expires at AWS on %s: set that again when you import it",
+			o.addNote("its material expires at AWS on %s: set the same expiry when you import the material",
 				time.Unix(int64(k.ValidTo), 0).UTC().Format(time.RFC3339))
 		}
 	case k.KeySpec != kms.SymmetricDefault:
 		o.addNote("it has new material: signatures, MACs and public keys from AWS do not match it")
 	case k.Origin != kms.OriginAWSKMS:
-		o.addNote("its origin was %s: here the cluster holds the material", k.Origin)
+		o.addNote("its origin was %s: the cluster now stores the material", k.Origin)
 	}
 	for name, value := range k.tags {
 		if strings.HasPrefix(name, "aws:") {
-			o.addNote("tag %s is left out: the prefix is reserved", name)
+			o.addNote("tag %s was skipped: the prefix is reserved", name)
 		} else {
 			r.Tags[name] = value
 		}
@@ -142,7 +142,7 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 		note:    o.addNote}
 	for _, g := range k.grants {
 		if grant, err := access.translateGrant(g); err != nil {
-			o.addNote("grant %s is left out: %v", cmp.Or(g.Name, g.GrantID), err)
+			o.addNote("grant %s was skipped: %v", cmp.Or(g.Name, g.GrantID), err)
 		} else {
 			grants = append(grants, grant)
 		}
@@ -191,7 +191,8 @@ func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKe
 		return "", err
 	}
 	if primary.arn == "" || cfg.Region == "" {
-		return "", fmt.Errorf("it is a replica: migrate region %s first, and give --region each time", original.Region)
+		return "", fmt.Errorf("it is a replica: migrate region %s first, and specify --region each time",
+			original.Region)
 	}
 	made, err := there.ReplicateKey(ctx, &kms.ReplicateKeyRequest{KeyID: primary.arn, ReplicaRegion: cfg.Region, Description: r.Description, Policy: r.Policy, Tags: r.Tags})
 	if err != nil {
@@ -244,7 +245,7 @@ func (m *awsMigration) configure(ctx context.Context, k *awsKey, grants []*kms.C
 	}
 	if disable {
 		_, err := m.cluster.DisableKey(ctx, key)
-		o.addProblem("it is disabled at AWS, but not here", err)
+		o.addProblem("it is disabled at AWS, but not in Lockstep", err)
 	}
 }
 
@@ -258,7 +259,7 @@ func (m *awsMigration) missingAliases(ctx context.Context, o *awsOutcome) (free 
 		case err != nil:
 			o.addProblem(alias, err)
 		case holder.Key.ARN != o.KeyID:
-			o.addProblem(alias, errors.New("it already names another key here, "+holder.Key.KeyID))
+			o.addProblem(alias, errors.New("the alias already points to another Lockstep key, "+holder.Key.KeyID))
 		}
 	}
 	return free

@@ -47,7 +47,8 @@ func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
 		}
 		row := &awsRow{line: line}
 		if json.Unmarshal(line, row) != nil || len(row.Ciphertext) == 0 {
-			return nil, fmt.Errorf(`line %d is not like {"ciphertext": "BASE64", "encryption_context": {"NAME": "VALUE"}}`, number)
+			return nil, fmt.Errorf(`line %d must have the form `+
+				`{"ciphertext": "BASE64", "encryption_context": {"NAME": "VALUE"}}`, number)
 		}
 		rows = append(rows, row)
 	}

@@ -40,21 +40,21 @@ func (a commands) awsReEncrypt() *cobra.Command {
 	e := &awsReEncryption{app: a.App}
 	var pairs []string
 	var lines string
-	cmd := &cobra.Command{Use: "re-encrypt [FILE...]", Short: "Turn ciphertexts of AWS KMS into ciphertexts of this cluster",
-		Long: `Has AWS decrypt each ciphertext, encrypts it under the migrated key with the same
-encryption context, and checks that the result decrypts. Plaintexts pass through
-this process's memory only.
+	cmd := &cobra.Command{Use: "re-encrypt [FILE...]", Short: "Re-encrypt AWS KMS ciphertexts under the migrated keys",
+		Long: `Decrypts each ciphertext with AWS KMS, encrypts it under the migrated key with
+the same encryption context, and checks that the result decrypts. Plaintexts
+pass through this process's memory only.
 
 Each FILE holds one ciphertext, raw or in base64. The result goes to FILE.new in
 the same form. No file is overwritten.
 
---lines reads one JSON object a line, with "ciphertext" in base64 and optionally
+--lines reads one JSON object per line, with "ciphertext" in base64 and optionally
 "encryption_context". It prints each with "new_ciphertext" and "new_key_id"
 added, or with "migration_error". Feed the output back in to retry the failures.`,
 		Example: "  lockstep migrate aws re-encrypt --context app=shop *.key\n  lockstep migrate aws re-encrypt --lines rows.jsonl > moved.jsonl",
 		RunE: func(cmd *cobra.Command, files []string) (err error) {
 			if (lines == "") == (len(files) == 0) {
-				return cli.UsageErrorf("give either files or --lines")
+				return cli.UsageErrorf("specify either files or --lines")
 			}
 			if e.context, err = cli.ParseContext(pairs); err != nil {
 				return err
@@ -71,9 +71,10 @@ added, or with "migration_error". Feed the output back in to retry the failures.
 	f := cmd.Flags()
 	f.StringArrayVar(&pairs, "context", nil, "encryption context NAME=VALUE, repeatable")
 	f.StringVar(&lines, "lines", "", "`file` of JSON lines, or - for standard input")
-	f.StringVar(&e.destinationKey, "key", "", "the key here (default: the one migrated from the ciphertext's key)")
-	f.StringVar(&e.sourceKey, "source-key", "", "the key at AWS; needed for RSA")
-	cli.EnumVar(cmd, &e.algorithm, "algorithm", kms.EncryptionAlgorithms, "of both keys; needed for RSA")
+	f.StringVar(&e.destinationKey, "key", "", "Lockstep key (default: the key migrated from the ciphertext's AWS key)")
+	f.StringVar(&e.sourceKey, "source-key", "", "AWS key; required for RSA")
+	cli.EnumVar(cmd, &e.algorithm, "algorithm", kms.EncryptionAlgorithms, "encryption algorithm of both keys; "+
+		"required for RSA")
 	return cli.Calls(cmd, kms.OpGetResources.Name, kms.OpEncrypt.Name, kms.OpDecrypt.Name)
 }
 
@@ -96,7 +97,7 @@ func (e *awsReEncryption) connect(ctx context.Context) (err error) {
 func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pairs map[string]string, earlier []byte) (
 	moved []byte, key string, err error) {
 	if len(ciphertext) == 0 || len(ciphertext) > awsMaxCiphertextBytes {
-		return nil, "", fmt.Errorf("a ciphertext of AWS KMS has 1 to %d bytes, not %d", awsMaxCiphertextBytes,
+		return nil, "", fmt.Errorf("an AWS KMS ciphertext must be 1 to %d bytes, not %d", awsMaxCiphertextBytes,
 			len(ciphertext))
 	}
 	var opened struct {
@@ -110,7 +111,8 @@ func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pair
 		EncryptionAlgorithm kms.EncryptionAlgorithm `json:",omitempty"`
 	}{awsRequest{KeyID: e.sourceKey}, ciphertext, pairs, e.algorithm}, &opened)
 	if r, ok := errors.AsType[*awsenv.ServiceError](err); ok && r.Type == "InvalidCiphertextException" {
-		return nil, "", errors.New("AWS cannot decrypt it (InvalidCiphertextException): check the encryption context")
+		return nil, "", errors.New("AWS cannot decrypt the ciphertext (InvalidCiphertextException): check the " +
+			"encryption context")
 	} else if err != nil {
 		return nil, "", err
 	}
@@ -144,7 +146,7 @@ func (e *awsReEncryption) destinationFor(original string) (string, error) {
 	}
 	found, err := e.copies.lookup(original)
 	if err == nil && found.arn == "" {
-		err = fmt.Errorf("its key %s has not been migrated: run 'lockstep migrate aws', or give --key", original)
+		err = fmt.Errorf("its key %s has not been migrated: run 'lockstep migrate aws', or specify --key", original)
 	}
 	return found.arn, err
 }

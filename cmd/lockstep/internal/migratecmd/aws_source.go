@@ -135,7 +135,7 @@ func (s *awsSource) list(ctx context.Context, operation, key string, take func(*
 		take(page)
 		count++
 		if page.NextMarker != "" && (page.NextMarker == request.Marker || count == awsMaxPages) {
-			return fmt.Errorf("the pages of %s do not end", operation)
+			return fmt.Errorf("%s returned too many pages", operation)
 		}
 	}
 	return nil
@@ -158,7 +158,7 @@ func (s *awsSource) describe(ctx context.Context, key string) (*awsKey, error) {
 	k := &awsKey{awsMetadata: answer.KeyMetadata, tags: map[string]string{}}
 	ref, err := kms.ParseKeyRef(k.ARN)
 	if err != nil || ref.Scope.Account == "" {
-		return nil, errors.New("the answer to DescribeKey has no key ARN")
+		return nil, errors.New("the DescribeKey response has no key ARN")
 	}
 	k.AWSAccountID = ref.Scope.Account
 	return k, nil

@@ -38,7 +38,7 @@ func TestAWSPolicyThatWouldLoseADenyIsRefused(t *testing.T) {
 		_, err := awsTestAccess().translatePolicy(`{"Version": "2012-10-17",
 			"Statement": {"Effect": "Deny", "Principal": "*", "Action": "kms:*", "Resource": "*",
 			"Condition": {"StringLike": {` + condition + `}}}}`)
-		if err == nil || !strings.Contains(err.Error(), "matches nobody") {
+		if err == nil || !strings.Contains(err.Error(), "matches no identity") {
 			t.Errorf("%s: %v", condition, err)
 		}
 	}
@@ -81,7 +81,7 @@ func TestAWSPagesAndThrottling(t *testing.T) {
 	if keys, err := source.keys(t.Context()); err != nil || !slices.Equal(keys, []string{"a", "b"}) {
 		t.Error(keys, err)
 	}
-	for _, want := range []string{"AccessDenied", "ExpiredToken", "do not end"} {
+	for _, want := range []string{"AccessDenied", "ExpiredToken", "too many pages"} {
 		if _, err := source.keys(t.Context()); err == nil || !strings.Contains(err.Error(), want) ||
 			isFatalAWSError(err) != (want == "ExpiredToken") {
 			t.Errorf("want %s: %v", want, err)

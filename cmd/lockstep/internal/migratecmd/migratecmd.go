@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/kmipcmd"
 )
 
 // commands builds the commands of this package.
@@ -16,8 +17,8 @@ type commands struct{ *cli.App }
 // Command returns the 'lockstep migrate' command.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
-	cmd := cli.Grave(cli.Group("migrate", "Move keys here from another service",
-		`Moves keys from another service into this cluster, and reports what could not
-come along. The keys at the source keep working.`, a.aws(), a.vault()))
+	cmd := cli.Grave(cli.Group("migrate", "Migrate keys from another service",
+		`Migrates keys from another service into this cluster, and reports what could not
+be migrated. The keys at the source keep working.`, a.aws(), a.vault(), kmipcmd.Migrate(app)))
 	return a.ClientFlags(cmd)
 }

@@ -30,6 +30,7 @@ const (
 type vaultOptions struct {
 	addr, mount, exportMethod, prefix, draftFile string
 	files, only, rsaSignKeys, rsaDecryptKeys     []string
+	accepted                                     []string
 	copyHMACKeys, copyRetiredVersions, dryRun    bool
 	noVersionKeys, verify                        bool
 }
@@ -67,26 +68,33 @@ func (a commands) vault() *cobra.Command {
 	ways := []string{vaultByWrapping, vaultByExport, vaultByBackup}
 	cmd := &cobra.Command{Use: "vault [NAME...]", Short: "Copy keys and secrets from Vault or OpenBao",
 		Long: `Copies the transit keys and KV entries of all mounts, with their versions, to
-the same paths here, and reports Vault's policies and roles. With NAME, --mount,
---prefix or --file, it copies only transit keys, into the mount transit.
+the same paths in Lockstep, and reports the Vault policies and roles. With NAME,
+--mount, --prefix or --file, it copies only transit keys, into the mount named
+transit.
 
 It reads VAULT_ADDR, VAULT_TOKEN (or ~/.vault-token), VAULT_NAMESPACE,
 VAULT_CACERT, VAULT_CAPATH, VAULT_CLIENT_CERT and VAULT_CLIENT_KEY. Keys must be
-exportable in Vault, and leave it in one of 3 ways:
+exportable in Vault, and --by selects how they are transferred:
 
   wrapped  encrypted for this cluster, under a temporary public key in Vault
-  export   in clear through this machine
-  backup   likewise; needs allow_plaintext_backup, and has retired versions
+  export   in plaintext through this machine
+  backup   in plaintext, with retired versions; requires allow_plaintext_backup
 
-Run it again after an interruption or a change in Vault. What nobody has changed
-here follows Vault: a value that is removed there is hidden here, and never
-destroyed. The exit status is 1 if something could not be moved, or differs.
+Run the command again after an interruption or a change in Vault. It updates the
+copies that have not been modified in Lockstep. A value that was removed from
+Vault is soft-deleted in Lockstep, but never destroyed. The exit status is 1 if
+something could not be migrated, or if a copy differs from Vault.
 
-These are only reported: engines of other types, HMAC keys without --hmac,
-retired and soft-deleted versions, keys' rotation schedules and
-deletion_allowed, longer ciphertexts, and policies and roles without --draft.
-Secret ids that are missing here fail only --verify. What a run has no right to
-see or copy fails it only with --only or --verify.`,
+The following are reported, but do not change the exit status:
+
+- other types of secrets engine
+- HMAC keys, without --hmac
+- retired versions (below min_decryption_version) and soft-deleted versions
+- key rotation schedules and deletion_allowed
+- the greater length of new ciphertexts
+- policies and roles, without --draft
+- missing roles, secret IDs and namespaces, without --verify
+- items that you lack permission to read or copy, without --only or --verify`,
 		Example: `  lockstep migrate vault --dry-run --draft access.sh
   lockstep migrate vault
   lockstep migrate vault --verify
@@ -95,14 +103,16 @@ see or copy fails it only with --only or --verify.`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			switch live := len(o.files) == 0; {
 			case !slices.Contains(ways, o.exportMethod):
-				return cli.UsageErrorf("--by is wrapped, export or backup")
+				return cli.UsageErrorf("--by must be wrapped, export or backup")
+			case o.accepted != nil && !o.verify:
+				return cli.UsageErrorf("--accept needs --verify")
 			case live && o.copyRetiredVersions && o.exportMethod != vaultByBackup:
 				return cli.UsageErrorf("only a backup has retired versions: add --by backup")
 			}
 			keysOnly := len(names) > 0 || len(o.files) > 0 || o.prefix != "" || cmd.Flags().Changed("mount")
 			if keysOnly && (o.only != nil || o.draftFile != "") {
-				return cli.UsageErrorf("--only and --draft do not go with NAME, --mount, --prefix or --file. " +
-					"To name a key, use --only MOUNT/NAME")
+				return cli.UsageErrorf("--only and --draft cannot be combined with NAME, --mount, --prefix or " +
+					"--file. To name a key, use --only MOUNT/NAME")
 			}
 			o.dryRun = o.dryRun || o.verify
 			o.mount = strings.Trim(o.mount, "/")
@@ -112,19 +122,23 @@ see or copy fails it only with --only or --verify.`,
 	f.StringVar(&o.addr, "from", "", "Vault's `URL` (default $VAULT_ADDR)")
 	f.StringArrayVar(&o.only, "only", nil, "copy only this `path`: a mount, folder, entry or key; repeatable")
 	f.StringVar(&o.draftFile, "draft", "", "write the policies and roles to this new `file`, as a script")
-	f.StringVar(&o.mount, "mount", "transit", "take the keys from the transit engine at this `path`")
-	f.StringVar(&o.exportMethod, "by", vaultByWrapping, "`way`: wrapped, export, backup")
+	f.StringVar(&o.mount, "mount", "transit", "copy the keys from the transit engine at this `path`")
+	f.StringVar(&o.exportMethod, "by", vaultByWrapping, "`way` to transfer keys: wrapped, export or backup")
 	f.StringArrayVar(&o.files, "file", nil, "a saved backup or export (`file`); repeatable")
 	f.StringVar(&o.prefix, "prefix", "", "put this `text` before each name")
 	f.StringSliceVar(&o.rsaDecryptKeys, "rsa-decrypt", nil, "`names` of RSA keys that decrypt in the REST and AWS APIs")
-	f.StringSliceVar(&o.rsaSignKeys, "rsa-sign", nil, "`names` of RSA keys that sign in those APIs (the default)")
+	f.StringSliceVar(&o.rsaSignKeys, "rsa-sign", nil, "`names` of RSA keys that sign in the REST and AWS APIs (the "+
+		"default)")
 	f.BoolVar(&o.copyHMACKeys, "hmac", false,
-		"by wrapped, also copy HMAC keys, in clear; otherwise also make them a key NAME-hmac")
+		"with --by wrapped, also copy HMAC keys, in plaintext; with other methods, also store each HMAC key as a "+
+			"separate key, NAME-hmac")
 	f.BoolVar(&o.noVersionKeys, "no-version-keys", false,
-		"at level 3, make no keys NAME-vN of older signing, RSA and HMAC versions")
+		"do not create separate keys (NAME-vN) for older versions of signing, RSA and HMAC keys; applies from "+
+			"cluster level 3")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
-	f.BoolVar(&o.verify, "verify", false, "compare keys and secrets, not policies; change nothing")
+	f.BoolVar(&o.verify, "verify", false, "compare keys, secrets and access; change nothing")
+	f.StringSliceVar(&o.accepted, "accept", nil, "with --verify, accept the differences with these `IDs`")
 	for _, other := range []string{"dry-run", "draft", "file"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", other)
 	}
@@ -142,7 +156,7 @@ see or copy fails it only with --only or --verify.`,
 func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly bool, names []string) (err error) {
 	// The file may hold an earlier draft with somebody's corrections.
 	if _, err := os.Lstat(o.draftFile); err == nil {
-		return fmt.Errorf("%s exists: give --draft another name, or leave it out", o.draftFile)
+		return fmt.Errorf("%s already exists: choose another file for --draft, or omit the flag", o.draftFile)
 	}
 	r := &vaultRun{vaultOptions: o, progress: a.Err}
 	if r.cluster, err = a.Connect(); err != nil {
@@ -179,6 +193,14 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	if script := r.report.Script(); o.draftFile != "" && ctx.Err() == nil {
 		draftErr = outfile.Replace(o.draftFile, []byte(vaultdraft.WithFlags(script, a.AimingFlags())), 0o600)
 	}
+	if o.verify && (keysOnly || o.only != nil) {
+		r.report.addNote("Logins and policies were not compared, because this run covers only a part of Vault.")
+	} else if o.verify && ctx.Err() == nil {
+		r.verifyAccess(ctx)
+		r.report.addNote("Not compared: the values of secret IDs, root and batch tokens, quotas, access through a " +
+			"parent namespace, and the settings of nodes other than the one that responded. To accept a difference " +
+			"that starts with [ID], add --accept ID.")
+	}
 	if draftErr != nil || ctx.Err() != nil {
 		o.draftFile = ""
 	}
@@ -190,7 +212,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	case err != nil:
 		return err
 	case ctx.Err() != nil:
-		return errors.New("interrupted: run the same command again to go on")
+		return errors.New("interrupted: run the same command again to continue")
 	}
 	if err := cmp.Or(r.report.failure(o), draftErr); err != nil {
 		return err

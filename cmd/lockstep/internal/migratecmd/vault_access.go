@@ -2,6 +2,7 @@ package migratecmd
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"net/url"
 	"slices"
@@ -26,7 +27,7 @@ func (r *vaultRun) readPolicies(ctx context.Context) {
 		}
 		var data struct{ Policy string }
 		if err := s.get(ctx, "policies/acl/"+escapePath(name), &data); err != nil {
-			r.report.addNote("The policy %s could not be read: %s", name, cli.OneLine(err))
+			r.unmatched("The policy %s could not be read: %s", name, cli.OneLine(err))
 			r.report.AddUnreadablePolicy(name, err)
 			continue
 		}
@@ -38,23 +39,21 @@ func (r *vaultRun) readPolicies(ctx context.Context) {
 func (r *vaultRun) readAuthMethods(ctx context.Context) {
 	hasAll := true
 	missed := func(format string, args ...any) {
-		if hasAll = false; r.verify {
-			r.report.addGap(format, args...)
-		} else {
-			r.remark(format, args...)
-		}
+		hasAll = false
+		r.remark(format, args...)
 	}
 	var methods map[string]vaultMountEntry
 	if err := r.server.at("sys").get(ctx, "auth", &methods); err != nil {
 		missed("The auth methods could not be listed: %s", cli.OneLine(err))
 	}
 	for _, path := range slices.Sorted(maps.Keys(methods)) {
-		m := &vaultdraft.Method{Path: strings.Trim(path, "/"), Type: methods[path].Type}
+		m := &vaultdraft.Method{Path: strings.Trim(path, "/"), Type: methods[path].Type,
+			Accessor: methods[path].Accessor}
 		if m.Type == "token" || m.Type == "ns_token" {
 			continue
 		}
 		r.report.Methods = append(r.report.Methods, m)
-		if err := readRoles(ctx, r.server.at("auth/"+m.Path), m); err != nil {
+		if err := r.readRoles(ctx, r.server.at("auth/"+m.Path), m); err != nil {
 			missed("Not all roles of auth/%s could be read: %s", m.Path, cli.OneLine(err))
 		}
 		r.readLogins(ctx, m)
@@ -62,17 +61,30 @@ func (r *vaultRun) readAuthMethods(ctx context.Context) {
 	r.compareRoles(ctx, hasAll)
 }
 
-func readRoles(ctx context.Context, s *vaultServer, m *vaultdraft.Method) error {
+// getSettings reads settings, and remarks on those that the draft does not know.
+func (s *vaultServer) getSettings(ctx context.Context, path string, into any, remarks *[]string) error {
+	var response json.RawMessage
+	if err := s.get(ctx, path, &response); err != nil {
+		return err
+	}
+	return vaultdraft.Decode(response, into, remarks)
+}
+
+func (r *vaultRun) readRoles(ctx context.Context, s *vaultServer, m *vaultdraft.Method) error {
 	folder := vaultdraft.RoleFolder(m.Type)
 	if folder == "" {
 		return nil
 	}
-	// The configuration may be missing or hidden. The script then asks for the issuer.
-	_ = s.get(ctx, "config", &m.Config)
+	// Without a configuration, the script asks for the issuer.
+	if !m.HasSecretIDs() {
+		if err := s.getSettings(ctx, "config", &m.Config, &m.Review); err != nil && !isAbsent(err) {
+			r.unmatched("auth/%s/config could not be read: %s", m.Path, cli.OneLine(err))
+		}
+	}
 	names, failure := s.listNames(ctx, folder)
 	for _, name := range names {
 		role := &vaultdraft.Role{Name: name}
-		if err := s.get(ctx, folder+"/"+url.PathEscape(name), &role.Config); err != nil {
+		if err := s.getSettings(ctx, folder+"/"+url.PathEscape(name), &role.Config, &role.Review); err != nil {
 			failure = err
 			continue
 		}

@@ -68,7 +68,7 @@ type vaultError struct {
 }
 
 func (e *vaultError) Error() string {
-	return fmt.Sprintf("%s: Vault answers %d: %.300s", e.request, e.status, e.text)
+	return fmt.Sprintf("%s: Vault returned %d: %.300s", e.request, e.status, e.text)
 }
 
 // vaultStatus returns the HTTP status of the answer behind err, or 0 if there was none.
@@ -91,11 +91,11 @@ func (a commands) vaultEnv(name string) string {
 func (a commands) vaultServer(o vaultOptions) (*vaultServer, error) {
 	u, err := url.Parse(cmp.Or(o.addr, a.vaultEnv("ADDR")))
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, cli.UsageErrorf("give Vault's URL in VAULT_ADDR or with --from, or saved keys with --file")
+		return nil, cli.UsageErrorf("specify the Vault URL in VAULT_ADDR or with --from, or saved keys with --file")
 	}
 	if u.Scheme == "http" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
-		return nil, cli.UsageErrorf("a token that can export keys must not cross the network in clear: use https, or " +
-			"a tunnel to 127.0.0.1")
+		return nil, cli.UsageErrorf("a token that can export keys must not cross the network unencrypted: use https, " +
+			"or a tunnel to 127.0.0.1")
 	}
 	token := a.vaultEnv("TOKEN")
 	if home := cmp.Or(a.Env("HOME"), a.Env("USERPROFILE")); token == "" && home != "" {
@@ -103,7 +103,7 @@ func (a commands) vaultServer(o vaultOptions) (*vaultServer, error) {
 		token = string(saved)
 	}
 	if token = strings.TrimSpace(token); token == "" {
-		return nil, cli.UsageErrorf("there is no token for Vault: set VAULT_TOKEN, or run 'vault login'")
+		return nil, cli.UsageErrorf("no Vault token was found: set VAULT_TOKEN, or run 'vault login'")
 	}
 	config := &tls.Config{ServerName: a.vaultEnv("TLS_SERVER_NAME")}
 	if config.RootCAs, err = a.vaultRoots(); err != nil {
@@ -196,7 +196,7 @@ func (s *vaultServer) get(ctx context.Context, path string, data any) error {
 func (s *vaultServer) listNames(ctx context.Context, folder string) ([]string, error) {
 	var data struct{ Keys []string }
 	err := s.get(ctx, folder+"?list=true", &data)
-	if e, ok := errors.AsType[*vaultError](err); ok && e.text == http.StatusText(http.StatusNotFound) {
+	if e, ok := errors.AsType[*vaultError](err); ok && e.isAbsence {
 		return nil, nil
 	}
 	return data.Keys, err
@@ -253,7 +253,7 @@ func (s *vaultServer) callOnce(ctx context.Context, method, path string, in map[
 	}
 	request := method + " " + q.URL.Path
 	if len(raw) > vaultMaxResponseBytes {
-		return fmt.Errorf("%s: the answer has more than %d MiB", request, vaultMaxResponseBytes>>20)
+		return fmt.Errorf("%s: the response is larger than %d MiB", request, vaultMaxResponseBytes>>20)
 	}
 	answer := struct {
 		Data   any
@@ -262,7 +262,7 @@ func (s *vaultServer) callOnce(ctx context.Context, method, path string, in map[
 	err = json.Unmarshal(raw, &answer)
 	switch {
 	case r.StatusCode/100 == 3:
-		return fmt.Errorf("%s: redirects are not followed: give the URL of Vault's active node", request)
+		return fmt.Errorf("%s: redirects are not followed: specify the URL of the active Vault node", request)
 	case r.StatusCode/100 != 2:
 		text := strings.Join(strings.Fields(strings.Join(answer.Errors, "; ")), " ")
 		seconds, _ := strconv.ParseUint(r.Header.Get("Retry-After"), 10, 16)
@@ -270,7 +270,7 @@ func (s *vaultServer) callOnce(ctx context.Context, method, path string, in map[
 			min(time.Duration(seconds)*time.Second, vaultMaxPause),
 			r.StatusCode == http.StatusNotFound && answer.Errors != nil && text == ""}
 	case data != nil && err != nil: // err is not reported, because it may quote the answer.
-		return fmt.Errorf("%s: the answer is not the one that Vault gives there", request)
+		return fmt.Errorf("%s: the response is not in the expected Vault format", request)
 	}
 	return nil
 }
@@ -301,7 +301,7 @@ func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath(
 
 func explainVaultTransport(err error) error {
 	if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
-		return errors.New("the certificate of Vault is not trusted: set VAULT_CACERT to the file of its CA")
+		return errors.New("the Vault certificate is not trusted: set VAULT_CACERT to its CA file")
 	}
 	// crypto/tls has no exported type for the alerts of the other side.
 	if text := err.Error(); strings.Contains(text, "remote error: tls") && strings.Contains(text, "certificate") {

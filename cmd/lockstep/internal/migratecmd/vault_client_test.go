@@ -120,6 +120,9 @@ func TestOnlyVaultSaysThatAnEntryIsGone(t *testing.T) {
 		if _, _, err := m.describe(t.Context(), "a"); (err == nil) != isGone {
 			t.Errorf("%s: %v", body, err)
 		}
+		if _, err := m.server.listNames(t.Context(), "role"); (err == nil) != isGone {
+			t.Errorf("listing, %s: %v", body, err)
+		}
 		vault.Close()
 	}
 }

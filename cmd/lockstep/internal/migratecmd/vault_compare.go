@@ -56,7 +56,7 @@ func (m *vaultMigration) followMinVersions(ctx context.Context, k *vaultKey, t v
 	}
 	last.Vault.Follow = true
 	if _, err := m.cluster.ImportKeyMaterial(ctx, last); err != nil {
-		o.differs("%s does not get Vault's minimum versions: %s", t.alias, cli.OneLine(err))
+		o.differs("The minimum versions of %s could not be copied from Vault: %s", t.alias, cli.OneLine(err))
 	} else {
 		o.addNote("%s now has min_decryption_version %d and min_encryption_version %d.", t.alias,
 			max(1, k.MinDecryption, a.Key.MinDecryptionVersion), max(k.MinEncryption, a.Key.MinEncryptionVersion))
@@ -71,7 +71,7 @@ const (
 )
 
 func (k *vaultKey) minVersionDifferences(here *kms.KeyMetadata, sign int) (all []string) {
-	const format = "min_%s_version is %d in Vault, and %d here."
+	const format = "min_%s_version is %d in Vault, and %d in Lockstep."
 	if theirs, ours := max(1, k.MinDecryption), max(1, here.MinDecryptionVersion); cmp.Compare(theirs, ours) == sign {
 		all = append(all, fmt.Sprintf(format, "decryption", theirs, ours))
 	}
@@ -99,10 +99,10 @@ func (m *vaultMigration) compareState(ctx context.Context, k *vaultKey, t vaultT
 		return
 	}
 	if here.KeyState == kms.StateDisabled {
-		o.differs("It is disabled here.")
+		o.differs("The key is disabled in Lockstep.")
 	}
 	if here.RotatedAfterMove || slices.ContainsFunc(here.MovedVersions, func(n int) bool { return n > k.Latest }) {
-		o.differs("It has a newer version here than in Vault.")
+		o.differs("The key has a newer version in Lockstep than in Vault.")
 	}
 	for _, n := range here.MovedVersions {
 		if k.isSymmetric() || n >= k.firstVersion(m.copyRetiredVersions) {
@@ -111,8 +111,8 @@ func (m *vaultMigration) compareState(ctx context.Context, k *vaultKey, t vaultT
 		alias := fmt.Sprintf("%s-v%d", t.alias, n)
 		a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias})
 		if err == nil && isMovedFrom(&a.Key, k.Name) && a.Key.KeyState == kms.StateEnabled {
-			o.differs("Vault has retired version %d, which still works here as a key of its own. To stop that: "+
-				"'lockstep key disable %s'", n, alias)
+			o.differs("Vault has retired version %d, which still works in Lockstep as a separate key. To disable "+
+				"that key: 'lockstep key disable %s'", n, alias)
 		}
 	}
 }
@@ -121,14 +121,14 @@ func (m *vaultMigration) compareState(ctx context.Context, k *vaultKey, t vaultT
 // key whose other versions are Vault's.
 func (m *vaultMigration) verifyKey(ctx context.Context, k *vaultKey, t vaultTarget, o *vaultOutcome) error {
 	if o.Moved > 0 {
-		o.differs("Only Vault has %d of its versions.", o.Moved)
+		o.differs("Lockstep lacks %d of the key's versions.", o.Moved)
 		o.Moved = 0
 		return nil
 	}
 	if k.isSymmetric() {
 		err := m.testDecrypt(ctx, k, t.alias, o)
 		if err == nil && !o.Tested {
-			o.differs("Its material could not be compared.")
+			o.differs("The key material could not be compared.")
 		}
 		return err
 	}
@@ -141,11 +141,11 @@ func (m *vaultMigration) verifyKey(ctx context.Context, k *vaultKey, t vaultTarg
 		compare = m.sameMAC
 	}
 	if k.Derived || version < max(k.MinDecryption, k.MinEncryption) { // Only Vault's API reaches the right version.
-		o.addWarning("Only the versions' numbers were compared. A run without --verify compares their material.")
+		o.addWarning("Only the version numbers were compared. A run without --verify compares their material.")
 		return nil
 	}
 	if o.Tested, err = compare(ctx, k, t.id, version); err == nil && !o.Tested {
-		return errors.New("it has other material here")
+		return errors.New("the key has different material in Lockstep")
 	}
 	return err
 }
@@ -193,7 +193,7 @@ func (r *vaultRun) nameRemovedKeys(ctx context.Context, mount string, theirs []s
 	for page, err := range listing.Pages(&q.Marker, func(a *kms.ListAliasesAnswer) string { return a.NextMarker },
 		func() (*kms.ListAliasesAnswer, error) { return r.cluster.ListAliases(ctx, q) }) {
 		if err != nil {
-			r.report.addGap("Keys that Vault has removed from %s/ were not looked for: %s", mount, cli.OneLine(err))
+			r.report.addGap("Could not check for keys that were removed from %s/ in Vault: %s", mount, cli.OneLine(err))
 			return
 		}
 		for _, alias := range page.Aliases {
@@ -202,8 +202,8 @@ func (r *vaultRun) nameRemovedKeys(ctx context.Context, mount string, theirs []s
 				strings.HasPrefix(alias.AliasName, kms.ManagedAliasPrefix) {
 				continue
 			}
-			const text = "Vault has no key %s/%s any more, and it still works here. To stop that: " +
-				"'lockstep key disable %s'"
+			const text = "Key %s/%s no longer exists in Vault, but still works in Lockstep. To disable it: 'lockstep " +
+				"key disable %s'"
 			switch a, err := r.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias.AliasName}); {
 			case kms.CodeOf(err) == kms.CodeAccessDenied: // Whoever moves a key may describe it.
 			case err != nil:
@@ -212,7 +212,7 @@ func (r *vaultRun) nameRemovedKeys(ctx context.Context, mount string, theirs []s
 			case a.Key.Description == vaultKeyDescription(name, r.source):
 				r.report.addDifference(text, mount, name, alias.AliasName)
 			case a.Key.Description == vaultKeyDescription(name, ""):
-				r.report.addGap("%s came from a Vault, and this one has no such key.", alias.AliasName)
+				r.report.addGap("%s was migrated from Vault, but this Vault server has no such key.", alias.AliasName)
 			}
 		}
 	}

@@ -16,19 +16,22 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// remark says that the draft as a whole may differ from Vault. If no draft was asked for, that is only a note.
+// remark says that the draft as a whole may differ from Vault. Without --draft or --verify, that is only a note.
 func (r *vaultRun) remark(format string, args ...any) {
-	if r.draftFile == "" {
+	if !r.checksAccess() {
 		r.report.addNote(format, args...)
 		return
 	}
 	r.report.Review = append(r.report.Review, fmt.Sprintf(format, args...))
 }
 
+func (o vaultOptions) checksAccess() bool { return o.draftFile != "" || o.verify }
+
 // describeMounts tells the draft what decides on access to each mount besides the policies.
 func (r *vaultRun) describeMounts(ctx context.Context) {
 	if r.report.Region == "" && r.draftFile != "" {
-		r.remark("The rights hold in every region, since a node of an older release answered. Draft again later.")
+		r.remark("The permissions apply in every region, because the responding node runs an older release. Create a " +
+			"new draft after the upgrade.")
 	}
 	for i := range r.report.Mounts {
 		m := &r.report.Mounts[i]
@@ -37,15 +40,16 @@ func (r *vaultRun) describeMounts(ctx context.Context) {
 			m.IsVersion2Here = err == nil && here.EnabledAt != nil && here.KVVersion != 1
 		}
 		if m.IsVersion2Here && r.draftFile != "" {
-			r.remark("The rights in %s/ are for KV version 2, which it is here. Draft again if you change that.",
+			r.remark("The permissions for %s/ assume KV version 2, which the Lockstep mount uses. Create a new draft "+
+				"if you change the version.",
 				m.Path)
 		}
 		describe := r.findOtherSecrets
 		if m.Engine == vaultdraft.Transit {
 			describe = r.describeKeys
 		}
-		if err := describe(ctx, m); err != nil && r.draftFile != "" {
-			r.remark("Paths in %s/ may allow more here, since its contents could not be compared: %s", m.Path,
+		if err := describe(ctx, m); err != nil && r.checksAccess() {
+			r.remark("Paths in %s/ may allow more in Lockstep, since its contents could not be compared: %s", m.Path,
 				cli.OneLine(err))
 		}
 	}
@@ -121,9 +125,9 @@ func (r *vaultRun) describeKeys(ctx context.Context, m *vaultdraft.Mount) error 
 }
 
 // checkIdentities remarks on the policies that Vault adds to a token for its entity or groups. That takes a request for
-// each of them, so it is done only for a draft.
+// each of them, so it is done only for --draft and --verify.
 func (r *vaultRun) checkIdentities(ctx context.Context) {
-	if r.draftFile == "" {
+	if !r.checksAccess() {
 		return
 	}
 	for _, kind := range []string{"group", "entity"} {
@@ -135,18 +139,18 @@ func (r *vaultRun) checkIdentities(ctx context.Context) {
 				Policies []string
 				Disabled bool
 			}
-			if err = s.get(ctx, "id/"+url.PathEscape(id), &one); err != nil {
+			if err = s.get(ctx, "id/"+url.PathEscape(id), &one); err != nil && !isAbsent(err) {
 				break
 			}
 			if one.Disabled {
-				r.remark("The %s %s is disabled in Vault, but its logins work here.", kind, one.Name)
+				r.remark("The %s %s is disabled in Vault, but its logins work in Lockstep.", kind, one.Name)
 			} else if len(one.Policies) > 0 {
-				r.remark("The policies of the %s %s (%s) neither widen nor narrow its roles here.", kind, one.Name,
+				r.remark("The policies of the %s %s (%s) do not affect its roles in Lockstep.", kind, one.Name,
 					strings.Join(one.Policies, ", "))
 			}
 		}
-		if err != nil && vaultStatus(err) != http.StatusNotFound {
-			r.remark("identity/%s could not be read, and may have policies that narrow a role: %s", kind,
+		if err != nil && !isAbsent(err) {
+			r.remark("identity/%s could not be read, and may have policies that restrict a role: %s", kind,
 				cli.OneLine(err))
 		}
 	}
@@ -156,7 +160,8 @@ func (r *vaultRun) checkIdentities(ctx context.Context) {
 func (r *vaultReport) printRemarks(w io.Writer) {
 	remarks := r.Remarks()
 	if more := len(remarks) - vaultMaxListed; more > 0 {
-		remarks = append(remarks[:vaultMaxListed], fmt.Sprintf("The draft and -o json have %d more.", more))
+		remarks = append(remarks[:vaultMaxListed], fmt.Sprintf("There are %d more in the draft and in the output of "+
+			"-o json.", more))
 	}
 	printList(w, "Remarks on the draft", remarks)
 }
@@ -164,7 +169,7 @@ func (r *vaultReport) printRemarks(w io.Writer) {
 // draftFailure returns an error if the draft that was written to a file has remarks.
 func (r *vaultReport) draftFailure(file string) error {
 	if n := len(r.Remarks()); n > 0 && file != "" {
-		return fmt.Errorf("%s is written, but differs from Vault: read its %s marked REVIEW", file,
+		return fmt.Errorf("%s was written, but differs from Vault: read its %s marked REVIEW", file,
 			text.Count(n, "line"))
 	}
 	return nil

@@ -21,7 +21,8 @@ import (
 
 // The functions in this file return these errors in place of a decoder's own error, which could quote key material.
 var (
-	errVaultFile     = errors.New("not a transit key's backup, export or description; save those with 'vault read -format=json'")
+	errVaultFile = errors.New("not a transit key's backup, export or description; create the file with 'vault " +
+		"read -format=json'")
 	errVaultMaterial = errors.New("the key material is damaged")
 )
 
@@ -207,7 +208,7 @@ func (a commands) readVaultFiles(files []string) (map[string]*vaultKey, error) {
 			into = exports
 		}
 		if into[k.Name] != nil {
-			return nil, fmt.Errorf("%s: another file has the key %s, too", file, k.Name)
+			return nil, fmt.Errorf("%s: another file also contains the key %s", file, k.Name)
 		}
 		into[k.Name] = k
 	}

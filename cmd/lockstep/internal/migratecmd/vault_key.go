@@ -70,16 +70,18 @@ func (k *vaultKey) firstVersion(retired bool) int {
 func (k *vaultKey) checkMovable(first int) error {
 	switch {
 	case vaultSpecs[k.Type] == "":
-		return fmt.Errorf("there are no keys of the type %s here", k.Type)
+		return fmt.Errorf("the key type %s is not supported", k.Type)
 	case k.Derived && k.KDF != kms.VaultHKDF && (k.KDF != kms.VaultCounterKDF || !k.isSymmetric()):
 		return fmt.Errorf("the key derivation %q is not supported", k.KDF)
 	case k.Convergent && (k.ConvergentVersion == 0 || k.ConvergentVersion == 1):
 		// Convergent version 0 is treated like version 1. It marks a key from before Vault numbered these schemes.
-		return errors.New("ciphertexts of convergent encryption version 1 lack their nonce: decrypt them with Vault and encrypt them here")
+		return errors.New("ciphertexts of convergent encryption version 1 lack their nonce: decrypt them with Vault " +
+			"and encrypt them with Lockstep")
 	case k.Latest < first:
-		return errors.New("its description names no version")
+		return errors.New("the key description lists no versions")
 	case k.Latest-first >= kms.MaxMovedVersions:
-		return fmt.Errorf("it has more than %d versions: rewrap its ciphertexts in Vault, and raise min_decryption_version there", kms.MaxMovedVersions)
+		return fmt.Errorf("the key has more than %d versions: rewrap its ciphertexts in Vault, and raise "+
+			"min_decryption_version there", kms.MaxMovedVersions)
 	}
 	return nil
 }
@@ -88,21 +90,21 @@ func (k *vaultKey) checkMovable(first int) error {
 // about those that would break applications.
 func (k *vaultKey) noteDifferences(o *vaultOutcome, first int) {
 	if k.Convergent && k.isSymmetric() {
-		o.differs("It is not convergent here.")
-		o.addWarning("NOT CONVERGENT HERE. Old ciphertexts decrypt, but new ones are not convergent: every " +
+		o.differs("The key is not convergent in Lockstep.")
+		o.addWarning("NOT CONVERGENT IN LOCKSTEP. Old ciphertexts decrypt, but new ones are not convergent: every " +
 			"encryption and rewrap gives a random ciphertext, so look-ups and unique indexes by ciphertext WILL " +
 			"MISS. Before you switch, make applications look values up by an HMAC, or keep Vault for such a key.")
 	}
 	if first > k.firstVersion(true) {
-		o.addNote("Versions below %d are retired in Vault (min_decryption_version) and stay there. "+
-			"A backup with --retired brings them.", first)
+		o.addNote("Versions below %d are retired in Vault (min_decryption_version) and are not copied. To copy them, "+
+			"use a backup with --retired.", first)
 	}
 	if k.RotateSeconds > 0 {
-		o.addNote("Vault rotates it every %g hours, and each rotation there needs another run. Once Vault is out of "+
-			"use, set auto_rotate_period=%d here.", (time.Duration(k.RotateSeconds) * time.Second).Hours(),
+		o.addNote("Vault rotates the key every %g hours, and each rotation requires another run. Once Vault is out "+
+			"of use, set auto_rotate_period=%d in Lockstep.", (time.Duration(k.RotateSeconds) * time.Second).Hours(),
 			k.RotateSeconds)
 	}
 	if k.Type == kms.VaultAES128 {
-		o.addNote("It has 128 bits. A rotation here, once Vault is out of use, gives it 256.")
+		o.addNote("The key has 128 bits. To get 256 bits, rotate it in Lockstep once Vault is out of use.")
 	}
 }

@@ -119,7 +119,7 @@ func (m *kvMigration) describe(ctx context.Context, path string) (_ *kvMetadata,
 	default:
 		err = m.server.get(ctx, "metadata/"+escapePath(path), there)
 		if err == nil && there.Created.IsZero() { // An entry without versions would hide all that are here.
-			err = errors.New("the answer of Vault has no metadata")
+			err = errors.New("the Vault response has no metadata")
 		}
 	}
 	if e, ok := errors.AsType[*vaultError](err); ok && e.isAbsence {

@@ -104,7 +104,7 @@ func (e *kvEntry) hide(ctx context.Context, unserved []int) error {
 		}
 	}
 	if kept != nil {
-		e.differs("Vault does not serve these versions, and the cluster does. Unless that is meant, hide them: "+
+		e.differs("Vault does not serve these versions, but the cluster does. Unless that is intended, hide them: "+
 			"'lockstep secret delete %s %s'", e.Name, spaced(kept))
 	}
 	if versions == nil {
@@ -115,7 +115,7 @@ func (e *kvEntry) hide(ctx context.Context, unserved []int) error {
 		return nil
 	}
 	if err := e.send(ctx, &kms.ImportSecretRequest{Hide: versions}); err != nil {
-		return fmt.Errorf("what Vault has removed is still served here: %w", err)
+		return fmt.Errorf("the cluster still serves values that were removed from Vault: %w", err)
 	}
 	e.Removed = versions
 	return nil
@@ -132,14 +132,14 @@ func (e *kvEntry) moveValue(ctx context.Context, value kms.Sensitive) error {
 	}
 	switch {
 	case e.verify:
-		e.differs("Vault's value is not served here.")
+		e.differs("Lockstep does not serve the value that is in Vault.")
 		return nil
 	case newest.Version == 0:
 	case !isServed(newest) && !newest.DeletedAtSource:
-		e.differs("It was deleted here, and Vault still serves it.")
+		e.differs("The secret was deleted in Lockstep, but Vault still serves it.")
 		return nil
 	case !e.follow:
-		return errors.New("it has another value here. " + kvConflict)
+		return errors.New("the secret has a different value in Lockstep. " + kvConflict)
 	}
 	err := e.send(ctx, &kms.ImportSecretRequest{
 		Versions: []kms.ImportedSecretVersion{{Version: newest.Version + 1, Value: value, CreatedAt: time.Now()}}})
@@ -181,16 +181,16 @@ func (e *kvEntry) moveVersions(ctx context.Context) error {
 		p.show = nil
 	}
 	if p.stuck != nil {
-		e.differs("Vault serves versions that are deleted or destroyed here: %s.", spaced(p.stuck))
+		e.differs("Vault serves versions that are deleted or destroyed in Lockstep: %s.", spaced(p.stuck))
 	}
 	if p.isAhead {
-		e.differs("Its newest version, %d, is only here.", newestOf(e.here).Version)
+		e.differs("The newest version, %d, exists only in Lockstep.", newestOf(e.here).Version)
 		// Hiding that version would leave readers without a value, so it must not be advised.
 		p.hide = slices.DeleteFunc(p.hide, func(n int) bool { return n == newestOf(e.here).Version })
 	}
 	if p.offset > 0 {
-		e.differs("It was removed and written again in Vault, whose version 1 is version %d here. Programs that read "+
-			"the newest version are not affected, but those that remember a number are.", p.offset+1)
+		e.differs("The secret was deleted and recreated in Vault, so Vault version 1 is version %d in Lockstep. This "+
+			"affects only programs that request a version by number.", p.offset+1)
 	}
 	if e.verify {
 		err = e.compareValues(ctx, &p)
@@ -205,7 +205,8 @@ func (e *kvEntry) moveVersions(ctx context.Context) error {
 // settings returns a request with Vault's settings, and whether it needs to be sent even without a version.
 func (e *kvEntry) settings() (q *kms.ImportSecretRequest, isDue bool) {
 	if e.there.MaxVersions > maxSecretVersions {
-		e.differs("It keeps %d versions in Vault, and only %d here.", e.there.MaxVersions, maxSecretVersions)
+		e.differs("The secret keeps %d versions in Vault, but only %d in Lockstep.",
+			e.there.MaxVersions, maxSecretVersions)
 	}
 	q = &kms.ImportSecretRequest{CreatedAt: &e.there.Created, MaxVersions: new(e.maxVersions(e.there.MaxVersions)),
 		CASRequired: &e.there.CASRequired, Metadata: map[string]string{}}
@@ -216,7 +217,7 @@ func (e *kvEntry) settings() (q *kms.ImportSecretRequest, isDue bool) {
 		*q.CASRequired == e.here.CASRequired:
 		return q, false
 	case e.verify || !e.follow || !e.here.SettingsImported:
-		e.differs("Its settings or metadata differ from Vault's. 'lockstep secret update' changes them.")
+		e.differs("The secret's settings or metadata differ from Vault's. 'lockstep secret update' changes them.")
 		return q, false
 	}
 	return q, true
@@ -224,9 +225,10 @@ func (e *kvEntry) settings() (q *kms.ImportSecretRequest, isDue bool) {
 
 func (e *kvEntry) compareValues(ctx context.Context, p *kvPlan) error {
 	if e.settings(); e.isNew {
-		e.differs("It is only in Vault.")
+		e.differs("The secret exists only in Vault.")
 	} else if p.add != nil {
-		e.differs("It has %s only in Vault, which a run without --verify brings.", text.Count(len(p.add), "version"))
+		e.differs("The secret has %s only in Vault. Run without --verify to update the copy.",
+			text.Count(len(p.add), "version"))
 	}
 	for _, n := range p.shared {
 		value, err := e.read(ctx, n-p.offset)
@@ -237,7 +239,7 @@ func (e *kvEntry) compareValues(ctx context.Context, p *kvPlan) error {
 		if clear(value); err != nil {
 			return err
 		} else if !same {
-			e.differs("Version %d has another value here.", n)
+			e.differs("Version %d has a different value in Lockstep.", n)
 		}
 	}
 	return nil
@@ -246,8 +248,8 @@ func (e *kvEntry) compareValues(ctx context.Context, p *kvPlan) error {
 // copyVersions imports one version at a time, which keeps every request small.
 func (e *kvEntry) copyVersions(ctx context.Context, p *kvPlan) error {
 	if n := p.countValues(e.there, e.here); n > maxSecretVersions {
-		return fmt.Errorf("it would have %d versions, and a secret has at most %d. Nothing was added: "+
-			"destroy versions in Vault that are no longer needed", n, maxSecretVersions)
+		return fmt.Errorf("the secret would have %d versions, but the limit is %d. Nothing was added: destroy "+
+			"versions in Vault that are no longer needed", n, maxSecretVersions)
 	}
 	q, isDue := e.settings()
 	numbers := slices.Concat(p.show, p.add)
@@ -268,7 +270,8 @@ func (e *kvEntry) copyVersions(ctx context.Context, p *kvPlan) error {
 		}
 		clear(one.Value)
 		if err != nil && e.Moved+e.Present > 0 && !e.dryRun {
-			return fmt.Errorf("AN OLD VALUE IS CURRENT HERE until a run gets past version %d: %w", n, err)
+			return fmt.Errorf("AN OLD VALUE IS CURRENT IN LOCKSTEP until you migrate versions %d and later: %w",
+				n, err)
 		} else if err != nil {
 			return fmt.Errorf("version %d: %w", n, err)
 		}
@@ -287,9 +290,9 @@ func (e *kvEntry) read(ctx context.Context, n int) (kms.Sensitive, error) {
 	switch {
 	case err != nil:
 	case !bytes.HasPrefix(data.Data, []byte("{")):
-		err = fmt.Errorf("%s has no value in Vault's answer", e.Name)
+		err = fmt.Errorf("%s has no value in the Vault response", e.Name)
 	case !data.Metadata.Created.Equal(e.there.Versions[n].Created):
-		err = errors.New("it was replaced in Vault during this run: run this again")
+		err = errors.New("the secret was replaced in Vault during this run: run the command again")
 	default:
 		return kms.Sensitive(data.Data), nil
 	}

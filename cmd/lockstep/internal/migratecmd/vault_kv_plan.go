@@ -26,8 +26,8 @@ type kvPlan struct {
 	isAhead bool // whether the newest version is only here, and stays the newest
 }
 
-const kvConflict = "Nothing was changed: compare the values, and write the right one here. " +
-	"The histories then still differ, so every run names this entry"
+const kvConflict = "Nothing was changed: compare the values, and write the correct value to Lockstep. The version " +
+	"histories will still differ, so every run reports this entry"
 
 func isServed(v kms.SecretVersionEntry) bool { return !v.Destroyed && v.DeletedAt == nil }
 
@@ -69,7 +69,8 @@ func planVersions(there *kvMetadata, here *kms.SecretAnswer, follows bool) (p kv
 	for _, v := range here.Versions {
 		original, ok := there.Versions[v.Version-p.offset]
 		if ok && original.Created.UnixMilli() != v.CreatedAt.UnixMilli() {
-			return p, fmt.Errorf("version %d here is not Vault's version %d, so both sides have written it. "+
+			return p, fmt.Errorf("version %d in Lockstep differs from version %d in Vault, so the secret was "+
+				"modified in both. "+
 				kvConflict, v.Version, v.Version-p.offset)
 		} else if ok {
 			listed[v.Version] = true
@@ -85,8 +86,8 @@ func planVersions(there *kvMetadata, here *kms.SecretAnswer, follows bool) (p kv
 				p.unread = append(p.unread, n)
 			}
 		case n > common && common > 0: // A write here has skipped this number.
-			return p, fmt.Errorf("version %d is only in Vault and version %d only here, so both sides have written "+
-				"it. "+kvConflict, theirs, newest)
+			return p, fmt.Errorf("version %d is only in Vault and version %d only in Lockstep, so the secret was "+
+				"modified in both. "+kvConflict, theirs, newest)
 		case !listed[n] && v.isServed():
 			p.stuck = append(p.stuck, n)
 		}
@@ -94,10 +95,10 @@ func planVersions(there *kvMetadata, here *kms.SecretAnswer, follows bool) (p kv
 	p.isAhead = p.add == nil && newest > max(common, p.offset)
 	switch {
 	case newest > 0 && common == 0 && !isSameEntry && p.offset == 0:
-		return p, errors.New("another secret has this name here. " + kvConflict)
+		return p, errors.New("another secret has this name in Lockstep. " + kvConflict)
 	case follows && p.isAhead:
-		return p, fmt.Errorf("version %d came from Vault, which now has only older ones. If a standby is behind, run "+
-			"this again. "+kvConflict, newest)
+		return p, fmt.Errorf("version %d came from Vault, but Vault now has only older versions. If a Vault standby "+
+			"node is lagging, run the command again. "+kvConflict, newest)
 	}
 	return p, nil
 }

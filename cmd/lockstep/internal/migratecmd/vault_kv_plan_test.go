@@ -18,9 +18,9 @@ func TestPlanOfVersions(t *testing.T) {
 		{[]int64{1, 2}, []int64{1}, true, "offset 0, add [2], hide []"},
 		{[]int64{5}, []int64{1, 2}, true, "offset 2, add [3], hide [1 2]"},
 		{[]int64{5, 6}, []int64{1, 2, 5}, true, "offset 2, add [4], hide [1 2]"},
-		{[]int64{5}, []int64{1, 2}, false, "both sides have written"},
-		{[]int64{1}, []int64{5}, true, "both sides have written"},
-		{[]int64{1}, []int64{1, 2}, true, "only older ones"},
+		{[]int64{5}, []int64{1, 2}, false, "was modified in both"},
+		{[]int64{1}, []int64{5}, true, "was modified in both"},
+		{[]int64{1}, []int64{1, 2}, true, "only older versions"},
 	} {
 		there := &kvMetadata{Created: kms.Time(row.there[0]), Versions: map[int]kvVersion{}}
 		for i, at := range row.there {

@@ -21,8 +21,9 @@ func (r *vaultRun) readLogins(ctx context.Context, m *vaultdraft.Method) {
 	if len(m.Roles) == 0 {
 		return
 	}
-	if err := r.server.at("sys/mounts/auth/"+m.Path).get(ctx, "tune", &m.Tuning); err != nil {
-		r.remark("Tokens of auth/%s may last longer or shorter here, since its tuning could not be read: %s", m.Path,
+	if err := r.server.at("sys/mounts/auth/"+m.Path).getSettings(ctx, "tune", &m.Tuning, &m.Review); err != nil {
+		r.remark("Tokens of auth/%s may have a different lifetime in Lockstep, because the mount's tuning could "+
+			"not be read: %s", m.Path,
 			cli.OneLine(err))
 	}
 	if m.HasCertificates() {
@@ -43,7 +44,7 @@ func (r *vaultRun) readLogins(ctx context.Context, m *vaultdraft.Method) {
 func (r *vaultRun) compareRoles(ctx context.Context, hasAll bool) {
 	drafted, err := r.draftedRoles(ctx)
 	if err != nil {
-		r.report.addGap("Roles that Vault has removed were not looked for: %s", cli.OneLine(err))
+		r.report.addGap("Could not check for roles that were removed from Vault: %s", cli.OneLine(err))
 	}
 	for _, m := range r.report.Methods {
 		for _, role := range m.Roles {
@@ -65,7 +66,8 @@ func (r *vaultRun) compareRoles(ctx context.Context, hasAll bool) {
 			}
 			for _, name := range names {
 				if err := r.compareSecretIDs(ctx, m, role, name); err != nil {
-					r.report.addGap("The secret ids of the role %s are not moved, and could not be compared: %s", name,
+					r.report.addGap("The secret IDs of the role %s are not migrated, and could not be compared: %s",
+						name,
 						cli.OneLine(err))
 				}
 			}
@@ -73,7 +75,7 @@ func (r *vaultRun) compareRoles(ctx context.Context, hasAll bool) {
 	}
 	if gone := slices.Concat(slices.Collect(maps.Values(drafted))...); hasAll && len(gone) > 0 {
 		slices.Sort(gone)
-		r.report.addDifference("Vault no longer has these drafted roles, which still work here: %s.",
+		r.report.addDifference("Vault no longer has these drafted roles, which still work in Lockstep: %s.",
 			strings.Join(gone, ", "))
 	}
 }
@@ -84,9 +86,9 @@ func (r *vaultRun) nameOutdated(names []string, then, now string) {
 		return
 	}
 	for _, name := range names {
-		r.report.addDifference("Vault's role or its policies are not as in the draft of the role %s, or can no longer "+
-			"be read. Give the role what a new draft has, and then confirm that: "+
-			"'lockstep role update %[1]s --description %q'.", name, now)
+		r.report.addDifference("The Vault role or its policies have changed since the role %s was drafted, or can no "+
+			"longer be read. Update the role to match a new draft, then confirm the update: 'lockstep role update "+
+			"%[1]s --description %q'.", name, now)
 	}
 }
 
@@ -128,8 +130,9 @@ func (r *vaultRun) compareSecretIDs(ctx context.Context, m *vaultdraft.Method, r
 		if r.verify {
 			add = r.report.addDifference
 		}
-		add("The role %s has %s in Vault, which hands out none, and %d here. Once the draft has run, register each: "+
-			"'lockstep role secret-id import %[1]s FILE'.", name, text.Count(len(accessors), "secret id"), len(here))
+		add("The role %s has %s in Vault and %d in Lockstep. Vault does not export secret IDs, so run the draft and "+
+			"then import each one: 'lockstep role secret-id import %[1]s FILE'.",
+			name, text.Count(len(accessors), "secret ID"), len(here))
 	}
 	if len(here) == 0 {
 		return nil
@@ -137,17 +140,27 @@ func (r *vaultRun) compareSecretIDs(ctx context.Context, m *vaultdraft.Method, r
 	var there []time.Time
 	for _, accessor := range accessors {
 		var data struct {
-			Created time.Time `json:"creation_time"`
+			Created     time.Time `json:"creation_time"`
+			Blocks      []string  `json:"cidr_list"`
+			TokenBlocks []string  `json:"token_bound_cidrs"`
+			TTL         int       `json:"secret_id_ttl"`
+			Uses        int       `json:"secret_id_num_uses"`
 		}
 		in := map[string]any{"secret_id_accessor": accessor}
 		if err := s.call(ctx, http.MethodPut, path+"-accessor/lookup", in, &data); err != nil {
 			return err
 		}
 		there = append(there, data.Created)
+		if c := role.Config; len(data.Blocks)+len(data.TokenBlocks) > 0 || data.TTL != c.SecretIDTTL ||
+			data.Uses != c.SecretIDUses {
+			r.unmatched("The secret ID %s of the role %s has its own limits or addresses, which are not migrated.",
+				accessor, name)
+		}
 	}
 	if n := countOnlyHere(there, here); n > 0 {
-		r.report.addDifference("The role %s has %s here that Vault has destroyed or never had, going by their number "+
-			"and ages. See 'lockstep role secret-id list %[1]s'.", name, text.Count(n, "secret id"))
+		r.report.addDifference("The role %s has %s in Lockstep that Vault has destroyed or never had. This is "+
+			"inferred from the number and ages of the secret IDs. See 'lockstep role secret-id list "+
+			"%[1]s'.", name, text.Count(n, "secret ID"))
 	}
 	return nil
 }
@@ -182,4 +195,31 @@ func (r *vaultRun) secretIDTimes(ctx context.Context, role string) (all []time.T
 		}
 	}
 	return all, nil
+}
+
+// verifySuspensions reports the secret ids and subjects that cannot log in at a method because they are suspended.
+func (r *vaultRun) verifySuspensions(ctx context.Context, m *vaultdraft.Method, here vaultdraft.Installed) error {
+	if r.level.read(ctx, r.cluster); r.level.taken > 0 && r.level.taken < 5 { // Suspensions need level 5.
+		return nil
+	}
+	issuers, q := map[string]bool{"auth/" + m.Path: true}, &kms.ListRequest{}
+	for _, p := range here.Providers {
+		issuers[p.ARN] = p.URL == here.Mount.Issuer
+	}
+	for _, a := range here.Anchors {
+		issuers[a.ARN] = m.HasCertificates()
+	}
+	next := func(a *kms.ListSuspensionsAnswer) string { return a.NextMarker }
+	call := func() (*kms.ListSuspensionsAnswer, error) { return r.cluster.ListSuspensions(ctx, q) }
+	for page, err := range listing.Pages(&q.Marker, next, call) {
+		if err != nil {
+			return err
+		}
+		for _, i := range page.Identities {
+			if issuers[i.Issuer] {
+				r.unmatched("auth/%s: %s of %s is suspended in Lockstep.", m.Path, i.Name, i.Issuer)
+			}
+		}
+	}
+	return nil
 }

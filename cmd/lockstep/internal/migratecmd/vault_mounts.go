@@ -32,11 +32,11 @@ func (r *vaultRun) enableMount(ctx context.Context, q *kms.CreateMountRequest) e
 	case err != nil:
 		return err
 	case here.EnabledAt != nil && here.Type != q.Type:
-		return fmt.Errorf("it is a mount of the type %s here", here.Type)
+		return fmt.Errorf("the cluster already has a mount of type %s at this path", here.Type)
 	case here.EnabledAt != nil:
 		return nil
 	case r.verify:
-		r.report.addDifference("%s/ is not enabled here.", q.Path)
+		r.report.addDifference("%s/ is not enabled in Lockstep.", q.Path)
 		return nil
 	case r.dryRun && !r.level.follows():
 		return nil
@@ -64,7 +64,7 @@ func (r *vaultRun) readKVConfig(ctx context.Context, m *kvMigration) (config kvC
 		return kvConfig{MaxVersions: maxSecretVersions}
 	}
 	if config.MaxVersions > maxSecretVersions {
-		r.report.addDifference("%s/ keeps %d versions in Vault, and only %d here.", m.server.mount,
+		r.report.addDifference("%s/ keeps %d versions in Vault, but only %d in Lockstep.", m.server.mount,
 			config.MaxVersions, maxSecretVersions)
 		config.MaxVersions = maxSecretVersions
 	}
@@ -122,14 +122,16 @@ func (r *vaultRun) compareKVMount(m *kvMigration, entry vaultMountEntry, config 
 	}
 	switch {
 	case theirs != ours:
-		r.report.addDifference("%s/ is KV version %d in Vault, and version %d here, so its clients need other paths. "+
-			"If none uses those yet, run this at level 4: 'lockstep mount tune %[1]s --kv-version %[2]d'",
+		r.report.addDifference("%s/ is KV version %d in Vault, but version %d in Lockstep, so its clients need other "+
+			"paths. If no client uses the Lockstep mount yet, run (from cluster level 4): 'lockstep mount tune %[1]s "+
+			"--kv-version %[2]d'",
 			mount, theirs, ours)
 	case m.isVersion1 && here.Tuning[refreshSetting] != entry.refresh():
-		r.report.addDifference("%s/ has another %s here, so agents read its values again at other times. Set it to "+
-			"%d with Vault's API.", mount, refreshSetting, entry.Config.Refresh)
+		r.report.addDifference("%s/ has a different %s in Lockstep, so agents refresh its values at a different "+
+			"interval. Set it to %d with the Vault API.", mount, refreshSetting, entry.Config.Refresh)
 	case config.isKnown && (here.MaxVersions != config.MaxVersions || here.CASRequired != config.CASRequired):
-		r.report.addDifference("%s/ keeps its settings here. In Vault, max_versions is %d and cas_required is %t.",
+		r.report.addDifference("%s/ keeps its settings in Lockstep. In Vault, max_versions is %d and "+
+			"cas_required is %t.",
 			mount, config.MaxVersions, config.CASRequired)
 	}
 }
@@ -179,14 +181,14 @@ func (r *vaultRun) findEntries(ctx context.Context, m *kvMigration, part string)
 	paths, err := r.findInFolder(ctx, m, path+"/")
 	switch {
 	case vaultStatus(err) == http.StatusForbidden:
-		r.report.addGap("A folder %s/ is NOT copied, since the token may not list it.", m.name(path))
+		r.report.addGap("Folder %s/ is NOT copied, because the token lacks permission to list it.", m.name(path))
 	case err != nil, isFolder && paths != nil:
 		return paths, err
 	}
 	there, value, err := m.describe(ctx, path)
 	clear(value)
 	if vaultStatus(err) == http.StatusForbidden && paths != nil {
-		r.report.addGap("An entry %s is NOT copied, since the token may not read it.", m.name(path))
+		r.report.addGap("Entry %s is NOT copied, because the token lacks permission to read it.", m.name(path))
 		return paths, nil
 	}
 	if there == nil && err == nil {
@@ -249,13 +251,13 @@ func (r *vaultRun) followRemovedMounts(ctx context.Context, theirs map[string]va
 // adviseOnSecrets says what the cluster's level and settings mean for the secrets of this run.
 func (r *vaultRun) adviseOnSecrets(ctx context.Context) {
 	if !r.level.follows() {
-		r.report.addWarning("Below level 4, a run only names what Vault has removed or replaced, and a dry run does " +
-			"not check names and limits.")
+		r.report.addWarning("Below cluster level 4, entries that were removed or replaced in Vault are only " +
+			"reported, and a dry run does not check names and limits.")
 		return
 	}
 	a, err := r.cluster.GetSetting(ctx, &kms.SettingRequest{Name: kms.SettingRequireMounts})
 	if err != nil || a.Value != "true" { // Only operators may read the setting.
-		r.report.addNote("Vault refuses a write to a mistyped mount. To have that here, in all accounts: " +
+		r.report.addNote("Vault refuses a write to a mistyped mount. To do the same in Lockstep, for all accounts: " +
 			"'lockstep setting put require_mounts true'")
 	}
 }

@@ -63,14 +63,15 @@ func (m *vaultMigration) move(ctx context.Context, o *vaultOutcome) error {
 	}
 	o.Type = k.Type
 	if k.SoftDeleted {
-		return fmt.Errorf("it is soft-deleted in Vault. If it is still needed, restore it there first: "+
-			"bao write -f %s/keys/%s/soft-delete-restore", m.mount, k.Name)
+		return fmt.Errorf("the key is soft-deleted in Vault. If it is still needed, restore it there first: bao "+
+			"write -f %s/keys/%s/soft-delete-restore", m.mount, k.Name)
 	}
 	if err := k.checkMovable(k.firstVersion(m.copyRetiredVersions)); err != nil {
 		return err
 	}
 	if slices.Contains(m.rsaSignKeys, k.Name) && slices.Contains(m.rsaDecryptKeys, k.Name) {
-		return errors.New("give it to --rsa-sign or --rsa-decrypt, not to both: Vault's API does both anyway")
+		return errors.New("list the key in either --rsa-sign or --rsa-decrypt, not both: the Vault API allows both " +
+			"operations in either case")
 	}
 	if err := m.checkLevel(ctx, k, o); err != nil {
 		return err
@@ -86,12 +87,12 @@ func (m *vaultMigration) move(ctx context.Context, o *vaultOutcome) error {
 	return m.moveKey(ctx, k, o)
 }
 
-var errNotExportable = errors.New("it may not leave Vault")
+var errNotExportable = errors.New("the key is not exportable in Vault")
 
 // checkExportable checks that Vault allows k to be exported. The command never allows that itself.
 func (m *vaultMigration) checkExportable(k *vaultKey) error {
-	const advice = "%w. Read the warnings first, since this allows it for good: " +
-		"vault write %s/keys/%s/config exportable=true%s"
+	const advice = "%w. Read the warnings first, because the following command allows export permanently: vault " +
+		"write %s/keys/%s/config exportable=true%s"
 	switch {
 	case m.server == nil, m.verify:
 	case m.exportMethod == vaultByBackup && !(k.Exportable && k.AllowsBackup):
@@ -136,7 +137,7 @@ func (m *vaultMigration) moveKey(ctx context.Context, k *vaultKey, o *vaultOutco
 		return nil
 	}
 	if m.server == nil {
-		o.addNote("It was not tested. Try a ciphertext of Vault's: 'lockstep decrypt --key %s vault:v...'",
+		o.addNote("The key was not tested. Try a Vault ciphertext: 'lockstep decrypt --key %s vault:v...'",
 			targets[0].alias)
 		return nil
 	}
@@ -188,15 +189,16 @@ func (m *vaultMigration) warnOfMissingHMACKeys(k *vaultKey, o *vaultOutcome) {
 	switch {
 	case k.Type == vaultHMAC:
 	case m.verify:
-		o.addWarning("NO HMACS unless a run has copied the HMAC keys beside each version, which --verify cannot " +
-			"tell. If applications use HMACs, make the last run with --hmac.")
+		o.addWarning("NO HMACS unless a run has copied the HMAC keys beside each version. --verify cannot check for " +
+			"these keys. If applications use HMACs, make the last run with --hmac.")
 	case !m.level.hasWholeKeys():
-		o.addWarning(vaultNoHMACs + "If applications use HMACs, run this again at level 3.")
+		o.addWarning(vaultNoHMACs + "If applications use HMACs, run the command again at cluster level 3.")
 	case m.server == nil && k.HMAC == nil:
-		o.addWarning(vaultNoHMACs + "A saved export lacks them. If applications use HMACs, move a saved backup.")
+		o.addWarning(vaultNoHMACs + "A saved export lacks the HMAC keys. If applications use HMACs, migrate a saved " +
+			"backup.")
 	case m.server != nil && m.exportMethod == vaultByWrapping && !m.copyHMACKeys:
-		o.addWarning(vaultNoHMACs + "Vault cannot wrap them. If applications use HMACs, run this with --hmac, " +
-			"which takes only the HMAC keys through this machine in clear.")
+		o.addWarning(vaultNoHMACs + "Vault cannot wrap the HMAC keys. If applications use HMACs, add --hmac, which " +
+			"passes only the HMAC keys through this machine in plaintext.")
 	}
 }
 
@@ -206,7 +208,7 @@ func (m *vaultMigration) compareWithCluster(ctx context.Context, k *vaultKey, t 
 		old := m.alias(fmt.Sprintf("%s-v%d", k.Name, t.firstVersion))
 		a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: old})
 		if err == nil && isMovedFrom(&a.Key, k.Name) {
-			o.addNote("An earlier move made keys of its older versions, such as %s. They keep working, "+
+			o.addNote("An earlier migration created separate keys for older versions, such as %s. They keep working, "+
 				"and disabling or deleting %s does not affect them.", old, t.alias)
 		}
 	}
@@ -219,7 +221,7 @@ func (m *vaultMigration) compareWithCluster(ctx context.Context, k *vaultKey, t 
 	}
 	m.compareState(ctx, k, t, &a.Key, o)
 	if n := a.Key.PinnedVersion; n != 0 {
-		o.addNote("Vault's API has all its versions. The REST and AWS APIs use only version %d.", n)
+		o.addNote("The Vault API can use all versions of the key. The REST and AWS APIs use only version %d.", n)
 	}
 	return nil
 }
@@ -298,9 +300,9 @@ func (m *vaultMigration) importVersions(ctx context.Context, k *vaultKey, t vaul
 			}
 		}
 		if _, err := m.cluster.ImportKeyMaterial(ctx, q); kms.CodeOf(err) == kms.CodeIncorrectKeyMaterial {
-			return fmt.Errorf("version %d into %s: %w %s", n, t.alias, err, vaultPrefixHint)
+			return fmt.Errorf("cannot import version %d into %s: %w %s", n, t.alias, err, vaultPrefixHint)
 		} else if err != nil {
-			return fmt.Errorf("version %d into %s: %w", n, t.alias, err)
+			return fmt.Errorf("cannot import version %d into %s: %w", n, t.alias, err)
 		}
 	}
 	return m.followMinVersions(ctx, k, t, q, o)
@@ -340,10 +342,11 @@ func (m *vaultMigration) testDecrypt(ctx context.Context, k *vaultKey, alias str
 		a, err = m.cluster.Decrypt(ctx, q)
 	}
 	if kms.CodeOf(err) == kms.CodeInvalidCiphertext || err == nil && !bytes.Equal(a.Plaintext, text) {
-		return errors.New("a fresh ciphertext of Vault's does not decrypt here. If Vault has just rotated the key, run this again")
+		return errors.New("a new Vault ciphertext does not decrypt in Lockstep. If Vault has just rotated the key, " +
+			"run the command again")
 	}
 	if o.Tested = err == nil; !o.Tested {
-		o.addNote("It was not tested with a ciphertext of Vault's: %s", cli.OneLine(err))
+		o.addNote("The key was not tested with a Vault ciphertext: %s", cli.OneLine(err))
 	}
 	return nil
 }

@@ -26,6 +26,8 @@ type vaultReport struct {
 	// Differences holds what is not as in Vault, apart from that of single keys and secrets.
 	Differences []string `json:"differences,omitempty"`
 	gaps        []string
+
+	isVerification bool
 }
 
 type vaultMountFailure struct {
@@ -63,7 +65,7 @@ func (r *vaultReport) difference() error {
 	if n == 0 {
 		return nil
 	}
-	return fmt.Errorf("the report names %s from Vault", text.Count(n, "difference"))
+	return fmt.Errorf("the report lists %s from Vault", text.Count(n, "difference"))
 }
 
 // keyPath names a key in a report, without its mount if that is the usual one.
@@ -76,9 +78,7 @@ func keyPath(mount, name string) string {
 
 // conclude adds what follows from the outcomes as a whole.
 func (r *vaultReport) conclude(o vaultOptions) {
-	if o.verify {
-		r.addNote("--verify does not compare policies, but names the drafted roles that have changed in Vault.")
-	}
+	r.isVerification = o.verify
 	if o.verify || o.only != nil {
 		r.Differences = append(r.Differences, r.gaps...)
 	} else {
@@ -97,26 +97,28 @@ func (r *vaultReport) conclude(o vaultOptions) {
 		}
 	}
 	if removed != nil {
-		r.addNote("The move hides the versions that Vault has removed, and 'lockstep secret undelete' brings them "+
-			"back: %s.", someOf(removed))
+		r.addNote("The migration hides the versions that Vault has removed, and 'lockstep secret undelete' "+
+			"restores them: %s.", someOf(removed))
 	}
 	if hidden != nil {
-		r.addWarning("Vault does not hand out soft-deleted versions, so they count as destroyed here, and only Vault "+
-			"has their values. To bring one along, run 'vault kv undelete' and move again: %s.",
+		r.addWarning("Vault does not export soft-deleted versions, so they count as destroyed in Lockstep, and only "+
+			"Vault has their values. To copy such a version, run 'vault kv undelete' and migrate again: %s.",
 			someOf(hidden))
 	}
 	if expiring != nil {
-		r.addDifference("Versions do not expire here (delete_version_after), so these stay readable: %s.",
+		r.addDifference("Versions do not expire in Lockstep (delete_version_after), so these secrets stay "+
+			"readable: %s.",
 			someOf(expiring))
 	}
 	if slices.ContainsFunc(r.Keys, func(k vaultOutcome) bool { return vaultSpecs[k.Type] == kms.SymmetricDefault }) {
 		r.addWarning("A new ciphertext is up to 116 characters longer than Vault's. Widen the columns that store " +
-			"ciphertexts before programs encrypt or rewrap here.")
+			"ciphertexts before programs encrypt or rewrap in Lockstep.")
 	}
 	if o.mount != kms.TransitMount || o.prefix != "" {
-		r.addNote("Clients find the keys at the mount transit, as %sNAME. --only keeps their paths.", o.prefix)
+		r.addNote("Clients find the keys at the mount transit, as %sNAME. To keep their Vault paths, use "+
+			"--only.", o.prefix)
 	}
-	if len(r.Policies)+len(r.Methods) > 0 && o.draftFile == "" {
+	if len(r.Policies)+len(r.Methods) > 0 && !o.checksAccess() {
 		r.addNote("Policies and roles are not copied. --draft FILE writes their equivalents as a script to review.")
 	} else if o.draftFile != "" {
 		r.addNote("Policies and roles are not copied. Review %s, which creates their equivalents, then run it with sh.",
@@ -161,9 +163,9 @@ func (r *vaultReport) failure(o vaultOptions) error {
 	case o.verify:
 		return fmt.Errorf("%s could not be verified", failed)
 	case o.dryRun:
-		return fmt.Errorf("%s could not be moved yet: the report says why", failed)
+		return fmt.Errorf("%s could not be migrated yet: see the report", failed)
 	}
-	return fmt.Errorf("%s could not be moved: keep Vault for those", failed)
+	return fmt.Errorf("%s could not be migrated: keep Vault for those", failed)
 }
 
 // print writes the report. Warnings come last, where they stay on the screen.
@@ -196,7 +198,9 @@ func (r *vaultReport) print(w io.Writer) {
 	for _, m := range r.FailedMounts {
 		printList(w, m.Mount+"/", []string{m.Error})
 	}
-	r.printRemarks(w)
+	if !r.isVerification { // There, they are among the differences.
+		r.printRemarks(w)
+	}
 	printList(w, "Notes", r.Notes)
 	printList(w, "WARNING", append(r.keyWarnings(), r.Warnings...))
 	printList(w, "DIFFERENT FROM VAULT", r.Differences)

@@ -74,7 +74,7 @@ func (r *vaultRun) listMounts(ctx context.Context) (map[string]vaultMountEntry, 
 		return nil, err
 	}
 	if r.only == nil {
-		r.report.addGap("The token may not read sys/mounts, so mounts in which it has no right were not seen.")
+		r.report.addGap("The token cannot read sys/mounts, so only mounts in which it has permissions were found.")
 	}
 	return own.Secret, nil
 }
@@ -86,7 +86,7 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 		if err := r.moveKeys(ctx, r.newMigration(kms.TransitMount, kms.TransitMount), nil); err != nil {
 			return err
 		}
-		r.report.addGap("Only transit/ was looked at, since Vault's mounts could not be listed: %s",
+		r.report.addGap("Only transit/ was checked, because the Vault mounts could not be listed: %s",
 			cli.OneLine(err))
 		return nil
 	} else if err != nil {
@@ -107,14 +107,14 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil, parts[path] == nil, entry.isBuiltIn():
 		case entry.engine() == "":
-			r.report.addNote("%s stays in Vault: there is no engine of the type %s here.", path, entry.Type)
+			r.report.addNote("%s stays in Vault: Lockstep has no engine of type %s.", path, entry.Type)
 		default:
 			r.moveMount(ctx, mount, entry, parts[path])
 		}
 	}
 	if r.only == nil && r.seesAllMounts && r.source != "" && r.level.follows() {
 		if err := r.followRemovedMounts(ctx, mounts); err != nil {
-			r.report.addGap("Mounts that Vault has removed were not looked for: %s", cli.OneLine(err))
+			r.report.addGap("Could not check for mounts that were removed from Vault: %s", cli.OneLine(err))
 		}
 	}
 	if r.report.Secrets != nil {
@@ -123,6 +123,9 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 	if ctx.Err() == nil && (r.only == nil || r.draftFile != "") {
 		r.readPolicies(ctx)
 		r.readAuthMethods(ctx)
+		if r.checksAccess() {
+			r.takeInventory(ctx)
+		}
 	}
 	return nil
 }
@@ -165,7 +168,7 @@ func (r *vaultRun) moveMount(ctx context.Context, mount string, entry vaultMount
 	case err == nil, ctx.Err() != nil:
 	case vaultStatus(err) == http.StatusForbidden && r.only == nil && mount != kms.TransitMount:
 		// A token that was made for some mounts is no reason to fail.
-		r.report.addGap("%s/ is NOT copied, since the token may not list it.", mount)
+		r.report.addGap("%s/ is NOT copied, because the token lacks permission to list it.", mount)
 	case slices.Contains(keysOnlyCodes, kms.CodeOf(err)) && r.only == nil && mount != kms.TransitMount:
 		r.report.addGap("%s/ is NOT copied: %s", mount, cli.OneLine(err))
 	default:

@@ -66,18 +66,18 @@ func (l *clusterLevel) read(ctx context.Context, c *client.Client) {
 func (m *vaultMigration) checkLevel(ctx context.Context, k *vaultKey, o *vaultOutcome) error {
 	m.level.read(ctx, m.cluster)
 	if m.level.taken == 0 {
-		o.addWarning("The nodes did not tell the cluster's level, so keys are moved as at " +
-			"level 2. Run this again with the address of a node that serves.")
+		o.addWarning("The nodes did not report the cluster level, so the migration assumes level 2. Run the command " +
+			"again against a node that is serving requests.")
 	}
-	const wait = "Move it once the cluster has taken level %d"
+	const wait = "Migrate the key after the cluster is upgraded to level %d"
 	switch {
 	case m.level.hasWholeKeys():
 	case m.level.taken == 1:
-		return fmt.Errorf("the cluster is at level 1, which has no keys from Vault. "+wait, 2)
+		return fmt.Errorf("the cluster is at level 1, which does not support Vault keys. "+wait, 2)
 	case k.Derived && !k.isSymmetric():
-		return fmt.Errorf("level 2 has no derived signing keys. "+wait, 3)
+		return fmt.Errorf("cluster level 2 does not support derived signing keys. "+wait, 3)
 	case k.Type == vaultHMAC && max(k.Size, len(k.Material[k.Latest])) > maxEarlyHMACKey:
-		return fmt.Errorf("level 2 has no HMAC keys of more than %d bytes. "+wait, maxEarlyHMACKey, 3)
+		return fmt.Errorf("cluster level 2 does not support HMAC keys of more than %d bytes. "+wait, maxEarlyHMACKey, 3)
 	}
 	return nil
 }
@@ -161,15 +161,15 @@ func (m *vaultMigration) findTargets(ctx context.Context, k *vaultKey, planned [
 		case err == nil:
 			found = append(found, t)
 		case t.isCopy && ctx.Err() == nil:
-			o.addNote("Version %d does not become the key %s: %s", t.firstVersion, t.alias, cli.OneLine(err))
+			o.addNote("Version %d is not copied to the separate key %s: %s", t.firstVersion, t.alias, cli.OneLine(err))
 		default:
 			return nil, err
 		}
 	}
 	isChosen := slices.Contains(m.rsaSignKeys, k.Name) || slices.Contains(m.rsaDecryptKeys, k.Name)
 	if k.isRSA() && !m.level.hasWholeKeys() && found[0].id == "" && !isChosen {
-		return nil, fmt.Errorf("an RSA key that is moved below level 3 either signs or decrypts, for good: "+
-			"wait for level 3, or choose with --rsa-sign %s or --rsa-decrypt %[1]s", k.Name)
+		return nil, fmt.Errorf("an RSA key migrated below cluster level 3 is permanently limited to either signing "+
+			"or decryption: wait for level 3, or choose with --rsa-sign %s or --rsa-decrypt %[1]s", k.Name)
 	}
 	return found, nil
 }
@@ -178,8 +178,8 @@ func (m *vaultMigration) findTargets(ctx context.Context, k *vaultKey, planned [
 // wrong key here.
 func (m *vaultMigration) checkNameInVault(ctx context.Context, name string) error {
 	if _, err := m.describe(ctx, name); err == nil && (m.prefix == "" || slices.Contains(m.selectedNames, name)) {
-		return fmt.Errorf("a part of it would take the name of Vault's key %s. Copy it alone, with a --prefix of "+
-			"its own", name)
+		return fmt.Errorf("an additional key that the migration creates for this key would have the same name as the "+
+			"Vault key %s. Copy this key separately, with its own --prefix", name)
 	}
 	return nil
 }
@@ -199,11 +199,12 @@ func (m *vaultMigration) findExisting(ctx context.Context, k *vaultKey, t *vault
 		t.usage = here.KeyUsage
 	}
 	if here.Origin != kms.OriginExternal || here.KeySpec != t.spec || here.KeyUsage != t.usage {
-		return fmt.Errorf("%s names another key here (%s, %s, origin %s). %s", t.alias, here.KeySpec, here.KeyUsage,
+		return fmt.Errorf("%s points to another key in Lockstep (%s, %s, origin %s). %s",
+			t.alias, here.KeySpec, here.KeyUsage,
 			here.Origin, vaultPrefixHint)
 	}
 	if here.KeyState == kms.StatePendingDeletion {
-		return fmt.Errorf("%s is pending deletion here. %s", t.alias, vaultPrefixHint)
+		return fmt.Errorf("%s is pending deletion in Lockstep. %s", t.alias, vaultPrefixHint)
 	}
 	moved, isEmpty := here.MovedVersions, here.KeyState == kms.StatePendingImport && here.MovedVersions == nil
 	if moved == nil && !isEmpty && !m.level.hasWholeKeys() {
@@ -220,9 +221,11 @@ func (m *vaultMigration) findExisting(ctx context.Context, k *vaultKey, t *vault
 	case len(t.present) > 0 || isEmpty || isRetired:
 		return nil
 	case t.spec != kms.SymmetricDefault && !m.level.hasWholeKeys():
-		return errors.New(t.alias + " has another version, and takes no second one below level 3. " + vaultPrefixHint)
+		return errors.New(t.alias + " already has a different version, and can have only one below " +
+			"cluster level 3. " + vaultPrefixHint)
 	}
-	return fmt.Errorf("%s has none of these versions, so it may be another key. %s", t.alias, vaultPrefixHint)
+	return fmt.Errorf("%s in Lockstep has none of the Vault key's versions, so it may be another key with the same "+
+		"name. %s", t.alias, vaultPrefixHint)
 }
 
 // guessMovedVersions returns the versions of a key from Vault on a node of release 2, which does not name them. Only
@@ -252,31 +255,32 @@ func (m *vaultMigration) noteLayout(k *vaultKey, targets []vaultTarget, o *vault
 	hasRetired := k.firstVersion(m.copyRetiredVersions) < k.MinDecryption
 	switch {
 	case isWhole && slices.ContainsFunc(targets, func(t vaultTarget) bool { return t.isCopy }):
-		o.addNote("Each older version N is also a separate key that ends in -vN, for the REST and AWS APIs. "+
-			"The state and minimum versions of %s do not affect those. --no-version-keys leaves them out.", t.alias)
+		o.addNote("Each older version N is also a separate key that ends in -vN, for the REST and AWS APIs. The "+
+			"state and minimum versions of %s do not affect those keys. --no-version-keys skips them.", t.alias)
 	case !isWhole && !k.isSymmetric() && k.firstVersion(m.copyRetiredVersions) < k.Latest:
-		o.addWarning("Below level 3, a signing, RSA or HMAC key has only its newest version. Each older version N " +
-			"is the key NAME-vN, which clients have to name. A run at level 3 brings all of them under NAME.")
+		o.addWarning("Below cluster level 3, a signing, RSA or HMAC key has only its newest version. Each older " +
+			"version N is the key NAME-vN, which clients have to name. A run at level 3 copies all versions into NAME.")
 	}
 	switch {
 	case isWhole && hasRetired:
 		o.addNote("Versions below %d are retired in Vault. They are copied, and can be used once you lower "+
-			"min_decryption_version here.", k.MinDecryption)
+			"min_decryption_version in Lockstep.", k.MinDecryption)
 	case hasRetired:
-		o.addNote("Versions below %d, which Vault refuses, can be used here.", k.MinDecryption)
+		o.addNote("Versions below %d, which Vault refuses, can be used in Lockstep.", k.MinDecryption)
 	}
 	if !isWhole && k.firstVersion(m.copyRetiredVersions) < k.MinEncryption {
-		o.addNote("min_encryption_version=%d is not copied below level 3.", k.MinEncryption)
+		o.addNote("min_encryption_version=%d is not copied below cluster level 3.", k.MinEncryption)
 	}
-	const oaep = "It never decrypts padding_scheme=pkcs1v15."
+	const oaep = "The key cannot decrypt with padding_scheme=pkcs1v15."
 	switch {
 	case !k.isRSA():
 	case !isWhole:
-		o.addNote("Its only usage is %s, also at level 3. "+oaep, t.usage)
+		o.addNote("The key's only usage is %s, even at cluster level 3. "+oaep, t.usage)
 	case len(t.present) == 0:
-		o.addNote("Through Vault's API it signs and decrypts. For the other APIs its usage is %s. "+oaep, t.usage)
+		o.addNote("Through the Vault API, the key signs and decrypts. For the other APIs its "+
+			"usage is %s. "+oaep, t.usage)
 	default:
-		o.addNote("Its usage is %s. Through Vault's API it signs and decrypts only if it was first moved at level 3; "+
-			"otherwise copy it again with a --prefix. "+oaep, t.usage)
+		o.addNote("The key's usage is %s. Through the Vault API, it signs and decrypts only if it was first migrated "+
+			"at cluster level 3; otherwise copy it again with a --prefix. "+oaep, t.usage)
 	}
 }

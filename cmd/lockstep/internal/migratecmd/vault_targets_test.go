@@ -40,10 +40,10 @@ func TestDryRunKnowsWhatEachLevelTakes(t *testing.T) {
 		{2, `"type":"ed25519"`, "[alias/a alias/a-v1] 2"},
 		{2, `"type":"aes256-gcm96"`, "[alias/a] 2"},
 		{3, `"type":"ed25519","derived":true,"kdf":"hkdf_sha256"`, "[alias/a] 2"},
-		{2, `"type":"ed25519","derived":true,"kdf":"hkdf_sha256"`, "taken level 3"},
-		{2, `"type":"hmac","key_size":512`, "taken level 3"},
+		{2, `"type":"ed25519","derived":true,"kdf":"hkdf_sha256"`, "upgraded to level 3"},
+		{2, `"type":"hmac","key_size":512`, "upgraded to level 3"},
 		{2, `"type":"rsa-2048"`, "choose with --rsa-sign a"},
-		{1, `"type":"aes256-gcm96"`, "taken level 2"},
+		{1, `"type":"aes256-gcm96"`, "upgraded to level 2"},
 	} {
 		k := &vaultKey{Name: "a", Latest: 2, Material: vaultVersions{1: {1}, 2: {2}}}
 		if err := json.Unmarshal([]byte("{"+row.key+"}"), k); err != nil {

@@ -33,7 +33,7 @@ func TestVaultTokenStaysWithVault(t *testing.T) {
 	defer standby.Close()
 	untrusted := httptest.NewTLSServer(http.NotFoundHandler())
 	defer untrusted.Close()
-	for addr, remedy := range map[string]string{standby.URL: "active node", untrusted.URL: "VAULT_CACERT"} {
+	for addr, remedy := range map[string]string{standby.URL: "active Vault node", untrusted.URL: "VAULT_CACERT"} {
 		s, err := a.vaultServer(vaultOptions{addr: addr, mount: "transit"})
 		if err == nil {
 			_, err = s.list(t.Context(), false)

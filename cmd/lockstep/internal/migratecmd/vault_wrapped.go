@@ -40,7 +40,7 @@ func (s *vaultServer) exportWrapped(ctx context.Context, name string, spki []byt
 	exists := err == nil
 	defer func() {
 		if err := s.removeTemporaryKey(lasting, temporary, exists); err != nil {
-			o.addWarning("The public key %s may be left in Vault, and nothing needs it: %s", temporary,
+			o.addWarning("The temporary public key %s may be left in Vault, and can be deleted: %s", temporary,
 				cli.OneLine(err))
 		}
 	}()
@@ -70,11 +70,12 @@ func withWrappingAdvice(err error) error {
 			err, vaultTempKeyPrefix)
 	case strings.Contains(err.Error(), "unsupported path"), strings.Contains(err.Error(), "unknown key type"),
 		strings.Contains(err.Error(), "ciphertext"): // Before it had public keys, Vault asked for a ciphertext.
-		return fmt.Errorf("%w. This Vault cannot wrap the key: --by export takes it through this machine in clear", err)
+		return fmt.Errorf("%w. This Vault cannot wrap the key: --by export passes it through this machine in plaintext",
+			err)
 	case status == http.StatusBadRequest:
 		return err
 	}
-	return fmt.Errorf("%w. Run this again, if possible with the URL of Vault's active node", err)
+	return fmt.Errorf("%w. Run the command again, if possible with the URL of the active Vault node", err)
 }
 
 // removeTemporaryKey deletes a key. A standby judges both steps by its own copy, which may not have the key yet
@@ -132,7 +133,7 @@ func (m *vaultMigration) discardIfEmpty(ctx context.Context, id, alias string, o
 	}
 	// The deletion comes first, since it makes the key refuse the material of a run beside this one.
 	if _, err = m.cluster.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionRequest{KeyID: id}); err != nil {
-		o.addNote("%s is left here without material, and the next run fills it: %s", alias, cli.OneLine(err))
+		o.addNote("%s has no key material until the next run imports it: %s", alias, cli.OneLine(err))
 		return
 	}
 	if err = m.cluster.DeleteAlias(ctx, &kms.DeleteAliasRequest{AliasName: alias}); err != nil {

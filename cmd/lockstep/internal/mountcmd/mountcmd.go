@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -19,10 +20,11 @@ type commands struct{ *cli.App }
 // Command returns the 'lockstep mount' command.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
-	return a.ClientFlags(cli.Group("mount", "Manage the paths of keys and secrets in Vault's API",
-		`A mount is a path at which Vault's clients find transit keys or KV secrets.
-transit is always there, and so is a KV mount at any path without a slash.
-Other mounts must be enabled.`,
+	return a.ClientFlags(cli.Group("mount", "Manage the paths of keys and secrets in the Vault API",
+		`A mount is a path at which Vault clients find transit keys or KV secrets. The
+mount named transit is always available. Any other path without a slash works as
+a KV mount. To add another transit mount, or a mount whose path contains a
+slash, run 'lockstep mount enable'.`,
 		a.enable(), a.list(), a.describe(), a.tune(), a.disable()))
 }
 
@@ -38,11 +40,11 @@ func pathInto(path *string) func([]string) error {
 // were given.
 func withSettings(cmd *cobra.Command, s *kms.UpdateMountRequest) func([]string) error {
 	flags := cmd.Flags()
-	description := flags.String("description", "", "what the mount is for")
-	keep := flags.Int("max-versions", 0, "KV: versions to keep; 0: as each secret says")
+	description := flags.String("description", "", "description of the mount")
+	keep := flags.Int("max-versions", 0, "KV: versions to keep; 0 uses each secret's own setting")
 	cas := flags.Bool("cas-required", false, "KV: refuse writes without check-and-set")
 	drop := flags.Bool("drop-oldest", false, "KV: at 250 versions, a write destroys the oldest")
-	version := flags.Int("kv-version", 0, "KV: 1 or 2, for Vault's clients; a new mount has 2")
+	version := flags.Int("kv-version", 0, "KV: API version for Vault clients, 1 or 2; new mounts default to 2")
 	return func(args []string) error {
 		s.KVVersion = given(cmd, "kv-version", version)
 		s.Description, s.MaxVersions = given(cmd, "description", description), given(cmd, "max-versions", keep)
@@ -64,8 +66,13 @@ func printMount(w io.Writer, m *kms.MountAnswer) {
 		cli.NonZeroPairs(w, "KV VERSION", m.KVVersion)
 		cli.Pairs(w, "MAX VERSIONS", m.MaxVersions, "DROP OLDEST", m.DropOldest, "CAS REQUIRED", m.CASRequired)
 	}
+	if m.KVVersion == 1 && m.MaxVersions == 0 && !m.DropOldest {
+		fmt.Fprintf(w, "\nWarning: a secret's 251st write is refused, and clients of KV version 1 cannot\n"+
+			"make room. To let writes destroy all but the last 10 values:\n"+
+			"  lockstep mount tune %s --max-versions 10 --drop-oldest\n", text.ShellWord(m.Path))
+	}
 	if m.VersionsAtRisk > 0 {
-		fmt.Fprintf(w, "\nVersions at risk: %d. The next writes of their secrets destroy them.\n", m.VersionsAtRisk)
+		fmt.Fprintf(w, "\nVersions at risk: %d. The next writes to their secrets destroy them.\n", m.VersionsAtRisk)
 		for _, arn := range m.SecretsAtRisk {
 			fmt.Fprintf(w, "  %s\n", arn)
 		}
@@ -77,11 +84,14 @@ func printMount(w io.Writer, m *kms.MountAnswer) {
 func (a commands) enable() *cobra.Command {
 	r := &kms.CreateMountRequest{}
 	cmd := &cobra.Command{Use: "enable PATH", Short: "Enable a transit or KV mount",
-		Long: `Enables a mount in all regions of your account. The key NAME of a transit mount
-has the alias alias/transit:PATH:NAME. If secrets' names begin with PATH/, only a
-KV mount whose PATH has no slash can be enabled. It keeps those secrets, and
---drop-oldest and --kv-version 1 then need 'mount tune'. A new mount of KV
-version 1 keeps the last 10 values of each secret.`,
+		Long: `Enables a mount in all regions of your account. In a transit mount, the key
+named NAME has the alias alias/transit:PATH:NAME. A new KV version 1 mount keeps
+each secret's last 10 values.
+
+If secrets already exist under PATH/, you can enable only a KV mount, which
+keeps those secrets. PATH must then contain no slash, or be the path of a
+disabled mount. To set --drop-oldest or --kv-version 1 for existing secrets,
+enable the mount and then use 'mount tune'.`,
 		Example: "  lockstep mount enable team/transit --type transit\n" +
 			"  lockstep mount enable jobs --type kv --max-versions 10"}
 	cmd.Flags().StringVar(&r.Type, "type", "", "transit or kv")
@@ -102,10 +112,16 @@ version 1 keeps the last 10 values of each secret.`,
 func (a commands) tune() *cobra.Command {
 	r := &kms.UpdateMountRequest{}
 	cmd := &cobra.Command{Use: "tune PATH", Short: "Change a mount's settings",
-		Long: `Changes the settings that are given. Never set --max-versions or --drop-oldest
-where a database keeps its keys: its files and backups need the old versions.
-The higher of the mount's and a secret's own --max-versions holds, so 0 puts a
-secret's lower number into effect. The output counts the versions at risk.`,
+		Long: `Changes the settings that you specify. Never set --max-versions or --drop-oldest
+on a mount where a database keeps its keys: the database's files and backups
+need the old versions.
+
+If both the mount and a secret set --max-versions, the higher value applies. If
+you set the mount's value to 0, each secret's own value applies, even if it is
+lower. The output counts the versions that the next writes would destroy.
+
+Changing --kv-version from 1 to 2 hides old values that were overwritten while
+the mount used KV version 1.`,
 		Example: "  lockstep mount tune jobs --max-versions 10"}
 	fill := withSettings(cmd, r)
 	cmd.MarkFlagsOneRequired("description", "max-versions", "cas-required", "drop-oldest", "kv-version")
@@ -139,8 +155,10 @@ func (a commands) list() *cobra.Command {
 func (a commands) disable() *cobra.Command {
 	r := &kms.MountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "disable PATH", Short: "Disable a mount that holds no keys or secrets",
-		Long: `Removes a mount and its settings. It is refused while the mount holds a key or
-a secret. A mount that needs no enabling only loses its settings.`,
+		Long: `Removes a mount and its settings. The command fails while the mount holds a key
+or a secret. Deleted KV version 1 secrets do not block the command, and
+'secret undelete' still restores them. A mount that works without being enabled,
+such as transit, stays available and loses only its settings.`,
 		Example: "  lockstep mount disable team/transit"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteMount, (*client.Client).DeleteMount), r,
 		pathInto(&r.Path), cli.PrintSentence(func() string { return r.Path + " is disabled." }))

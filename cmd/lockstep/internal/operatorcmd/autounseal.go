@@ -56,9 +56,9 @@ func (a commands) autoUnsealAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node",
 		Args: keyshares.Args,
-		Long: `Enables auto-unseal with the provider (auto_unseal) of the node at the first address. This requires a
-threshold of key shares, because anyone who can use the provider and has a data directory or backup can then
-read everything. Shares are read from hidden prompts, standard input (one per line), or arguments, which other
+		Long: `Enables auto-unseal. The provider comes from the auto_unseal setting of the first node in --addr.
+This requires a threshold of key shares, because anyone who can use the provider and has a data directory or backup
+can then read everything. Shares are read from hidden prompts, standard input (one per line), or arguments, which other
 users of this machine can see while the command runs.`,
 		Example: "  lockstep operator auto-unseal add\n  lockstep operator auto-unseal add < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,7 +71,7 @@ users of this machine can see while the command runs.`,
 				keyshares.ThresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
-			a.RemarkFirstOnly("Repeat this with --addr for each node whose provider has another key")
+			a.RemarkFirstOnly("Repeat this with --addr for each node whose provider has a different key")
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).AddAutoUnseal, &r, printAutoUnseal)
 		},
 	}
@@ -92,17 +92,19 @@ backups and copies of data directories. If it may have leaked, run 'lockstep ope
 
 func (a commands) autoUnsealKeyFile() *cobra.Command {
 	return &cobra.Command{
-		Use: "key-file FILE", Short: "Make a key file for auto_unseal, on this machine", Args: cli.Exactly("FILE"),
-		Long: `Makes a file with a random 256-bit key, which only its owner may read. It replaces no file. A node whose configuration has
-'auto_unseal: file:FILE' unseals with it once 'lockstep operator auto-unseal add' was run. Whoever has the file and a copy of a data
-directory or backup can read everything: keep them apart.`,
+		Use: "key-file FILE", Short: "Create a local key file for auto_unseal", Args: cli.Exactly("FILE"),
+		Long: `Creates a file with a random 256-bit key, which only its owner can read. An existing file is
+never overwritten. A node whose configuration has 'auto_unseal: file:FILE' unseals with it once
+'lockstep operator auto-unseal add' has been run. Anyone who has the file and a copy of a data directory or
+backup can read everything, so store them separately.`,
 		Example: "  lockstep operator auto-unseal key-file /etc/lockstep/unseal.key",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := provider.WriteFile(args[0]); err != nil {
 				return err
 			}
 			return a.Print(map[string]string{"auto_unseal": provider.SchemeFile + args[0]}, func(w io.Writer) {
-				fmt.Fprintf(w, "Made. For the configuration of the nodes: auto_unseal: %s%s\n", provider.SchemeFile, args[0])
+				fmt.Fprintf(w, "Created. Add to each node's configuration: auto_unseal: %s%s\n",
+					provider.SchemeFile, args[0])
 			})
 		},
 	}

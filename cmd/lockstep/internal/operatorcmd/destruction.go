@@ -17,14 +17,16 @@ import (
 
 func (a commands) operatorDestruction() *cobra.Command {
 	status := cli.Harmless(&cobra.Command{
-		Use: "status [KEY]", Short: "Show, node by node, where sealed material of deleted keys may be left", Args: cli.AtMost("KEY"),
+		Use: "status [KEY]", Short: "Show which nodes may still have encrypted material of deleted keys",
+		Args: cli.AtMost("KEY"),
 		Long: `A deleted key is gone from every node's memory, but its encrypted material remains in the Raft log and in
-older snapshots and backups. Anyone with one of these and a threshold of key shares can decrypt it while the
-keyring still has the old keys. This command shows whether each node has copies from before the deletion, and
-when they go away. A node that does not report is shown as not known.
+older snapshots and backups. Anyone with one of these copies and a threshold of key shares can decrypt the material.
+A rekey does not protect older backups, because the old shares still open them.
+This command shows whether each node has copies from before the deletion, and when they go away. A node that does
+not report is shown as not known.
 
-KEY is the id or ARN of a deleted key. Without KEY, the command lists the keys deleted in the last seven days.
-Older deletions are looked up in the audit trail. Manual backups and disk images are not tracked.`,
+KEY is the ID or ARN of a deleted key. Without KEY, the command lists the keys deleted in the last seven days.
+Older deletions are looked up in the audit log. Manual backups and disk images are not tracked.`,
 		Example: "  lockstep operator destruction status\n  lockstep operator destruction status 1234abcd-12ab-34cd-56ef-1234567890ab",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -50,7 +52,7 @@ Older deletions are looked up in the audit trail. Manual backups and disk images
 			})
 		},
 	})
-	return cli.Group("destruction", "See what is left of deleted keys",
+	return cli.Group("destruction", "Track remaining copies of deleted keys",
 		"Shows where encrypted copies of deleted keys may remain.", cli.Calls(status, kms.OpDestructionStatus.Name))
 }
 
@@ -192,20 +194,20 @@ func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeC
 // DestructionAdvice tells the operator how to get rid of a deleted key's material, for each place where the material
 // may remain. The advice never asks the operator to destroy the last copy of other data.
 var DestructionAdvice = []struct{ What, Advice string }{
-	{"use", `IN USE: the same multi-Region key lives in another region, with this material.`},
-	{"unknown", `Ask again when every node is up, unsealed and of this release.`},
-	{string(ceremony.CopyLog), `The log moves on with every change. Sooner: a smaller raft.trailing_logs and
-raft.snapshot_threshold, such as 1000, and a restart of one node after the
-other; unseal each before you stop the next.`},
-	{string(ceremony.CopySnapshots), `Snapshots go when two newer ones are there: raft.snapshot_threshold.`},
-	{"retain", `Backups go after backup.retain, once there is a newer one.`},
-	{string(ceremony.CopyBackups), `Nothing removes these backups. Verify one from after the deletion, then remove
-those from before: 'lockstep operator snapshot verify FILE'.`},
-	{string(ceremony.CopyPreviousState), `A state that was saved before a restore goes after 30 days. It may be the
+	{"use", `IN USE: a multi-Region key in another region still uses this material.`},
+	{"unknown", `Try again when every node is up, unsealed and running this release.`},
+	{string(ceremony.CopyLog), `New writes displace old log entries. To speed this up, lower raft.trailing_logs
+and raft.snapshot_threshold, for example to 1000. Then restart the nodes one at
+a time, and unseal each before you stop the next.`},
+	{string(ceremony.CopySnapshots), `Snapshots are removed once two newer ones exist: raft.snapshot_threshold.`},
+	{"retain", `Backups are removed after backup.retain, once a newer one exists.`},
+	{string(ceremony.CopyBackups), `These backups are not removed automatically. Before you remove them, verify a
+backup from after the deletion: 'lockstep operator snapshot verify FILE'.`},
+	{string(ceremony.CopyPreviousState), `A state saved before a restore is removed after 30 days. It may be the
 last copy of other keys: 'lockstep operator snapshot merge FILE --dry-run'.`},
-	{string(ceremony.CopyFormerState), `A former state goes 30 days after it was merged:
+	{string(ceremony.CopyFormerState), `A former state is removed 30 days after it was merged:
 'lockstep operator site rejoin SITE'.`},
-	{string(ceremony.KeyringPresent), `A rekey replaces the keys of the keyring, and a week later no share opens what
-was sealed under them but with a copy from before: 'lockstep operator rekey'.`},
-	{string(ceremony.KeyringGone), `Logs, snapshots and backups from before the keys were lost still have them.`},
+	{string(ceremony.KeyringPresent), `'lockstep operator rekey' replaces the keyring's keys. A week later, data that
+the old keys encrypted can be decrypted only with an older copy of the keyring.`},
+	{string(ceremony.KeyringGone), `Older logs, snapshots and backups still contain the old keyring keys.`},
 }

@@ -31,29 +31,29 @@ type failoverCommand struct {
 	drill, yes bool
 }
 
-const siteFailoverHelp = `Makes the nodes of SITE, the site that has survived, the voters. It needs a threshold
-of the key shares and the address of one of those nodes, but no leader and no identity.
-No node is stopped or sealed.
+const siteFailoverHelp = `Promotes the nodes of the surviving SITE to voters. It needs a threshold of the key
+shares and the address of one of those nodes, but no leader and no credentials. No node is stopped or sealed.
 
-First make sure that the other site is down. If it is only cut off, it goes on serving and changing its own copy
-until the link is back. The command refuses while any node that it can reach hears a leader.
+First make sure that the other site is down. If it is only cut off, it keeps serving and changing its own copy of
+the data until the link is back. The command refuses while any node that it can reach has a leader.
 
-Changes that had not arrived are missing afterwards, revocations included. The command says from when, and asks.
-Nodes that take no part are left behind: keep their data directories for 'lockstep operator site rejoin'.`
+Changes that had not been replicated, including revocations, are missing afterwards. The command shows the
+affected period and asks for confirmation. Nodes that do not participate in the failover are "left behind". Keep
+their data directories for 'lockstep operator site rejoin'.`
 
 func (a commands) siteFailover(help string) *cobra.Command {
 	f := &failoverCommand{}
 	f.Collector = keyshares.Collector{App: a.App, Yes: &f.yes}
 	cmd := &cobra.Command{
-		Use: "failover SITE [SHARE...]", Short: "Let a site take over when the voters are lost",
+		Use: "failover SITE [SHARE...]", Short: "Fail over to a site when the voters are lost",
 		Args: cli.Between(1, 33, "SITE"),
 		Long: help + `
 
---drill checks the shares and shows what would happen, also while all is well.`,
+--drill checks the shares and shows what would happen, even on a healthy cluster.`,
 		Example: "  lockstep operator site failover b --drill\n  lockstep operator site failover b",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.site = args[0]; cli.HasShare(f.site) {
-				return cli.UsageErrorf("SITE comes before the shares: name the site that takes over")
+				return cli.UsageErrorf("SITE must come before the shares: name the site that takes over")
 			}
 			return f.run(cmd.Context(), args[1:])
 		},
@@ -75,7 +75,7 @@ func (f *failoverCommand) run(ctx context.Context, shares []string) error {
 		return err
 	}
 	if f.CanAsk() {
-		fmt.Fprintln(f.Err, "Asking all nodes whether they hear a leader...")
+		fmt.Fprintln(f.Err, "Checking whether any node has a leader...")
 	}
 	plan, err := c.FailoverSite(ctx, q)
 	if err != nil {
@@ -157,8 +157,8 @@ func (f *failoverCommand) leaderInSight(ctx context.Context, plan *ceremony.Fail
 		for _, n := range nodes {
 			// Nodes that were started empty may have formed a cluster without keys, which is no rival.
 			if n.LeaderName != "" && n.Initialized {
-				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so the other nodes are up. If %s "+
-					"is only cut off, wait for the link, or stop the other nodes first",
+				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so the other nodes are up. If %s is "+
+					"only cut off, wait for the network to recover, or stop the other nodes first",
 					n.Name, n.LeaderName, sitename.Or(f.site, plan.From))
 			}
 			mayElect = mayElect || slices.Contains(plan.LeftBehind, n.Name)

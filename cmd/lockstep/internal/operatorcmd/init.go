@@ -24,7 +24,7 @@ const (
 func (a commands) operatorInit() *cobra.Command {
 	var r client.InitRequest
 	cmd := &cobra.Command{
-		Use: "init", Short: "Make the cluster's keys, once; prints shares and the first access key", Args: cobra.NoArgs,
+		Use: "init", Short: "Initialize a new cluster; prints key shares and the first access key", Args: cobra.NoArgs,
 		Long: `Generates a new cluster's keys, and prints the unseal shares and the first access key. They are printed only
 once and are not stored. Give each share to a different person, or keep it in a different place.
 
@@ -32,10 +32,11 @@ A cluster that was just started needs a moment to form. The command waits for it
 reports on standard error what it is waiting for.
 
 To run it from another machine, pass the node's init_token in LOCKSTEP_INIT_TOKEN or --init-token. If you lose
-the output, --again with that token starts over. This works only until the cluster is first unsealed.
+the output, start over by passing --again and the init token. This works only until the cluster is first unsealed.
 
-With --recipient, once for each holder, each share is printed as an age file (https://age-encryption.org) that only
-its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator unseal --cluster'.`,
+To encrypt the shares, pass --recipient once for each holder. Each share is then printed as an age file
+(https://age-encryption.org) that only its holder can open:
+'age --decrypt --identity KEY share.age | lockstep operator unseal --cluster'.`,
 		Example: `  lockstep operator init --shares 5 --threshold 3
   LOCKSTEP_INIT_TOKEN=... lockstep operator init --shares 5 --threshold 3 --again
   lockstep operator init --threshold 2 --recipient age1... --recipient age1... --recipient age1...`,
@@ -58,7 +59,7 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
 			return a.Print(answer, func(w io.Writer) {
 				printShares(w, answer.Shares, holders)
 				cli.Pairs(w, "ACCESS KEY ID", answer.AccessKeyID, "SECRET ACCESS KEY", string(answer.SecretAccessKey))
-				rule := fmt.Sprintf("Any %d of the %d shares unseal; fewer tell nothing.", r.Threshold, r.Shares)
+				rule := fmt.Sprintf("Any %d of the %d shares unseal; fewer reveal nothing.", r.Threshold, r.Shares)
 				if r.Threshold == 1 {
 					rule = "One share unseals."
 				}
@@ -93,7 +94,9 @@ func (a commands) initialize(ctx context.Context, c *client.Client, r client.Ini
 			case errors.As(err, new(*client.Error)):
 				return nil, err
 			default:
-				return nil, fmt.Errorf("the answer was lost, and the keys may have been made: %w. If 'lockstep operator status' says that the cluster is initialized, --again with the init token makes them anew", err)
+				return nil, fmt.Errorf("the response was lost, and the keys may have been created: %w. If "+
+					"'lockstep operator status' says that the cluster is initialized, use --again with the init "+
+					"token to start over", err)
 			}
 		}
 		if err != nil {
@@ -108,7 +111,7 @@ func (a commands) initialize(ctx context.Context, c *client.Client, r client.Ini
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			return nil, fmt.Errorf("the cluster did not form within %s, and nothing was made: %s",
+			return nil, fmt.Errorf("the cluster did not form within %s, and nothing was created: %s",
 				clusterFormationTimeout, told)
 		}
 	}

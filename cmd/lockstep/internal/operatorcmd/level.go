@@ -17,11 +17,13 @@ import (
 func (a commands) operatorLevel() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "level", Short: "Show whether, and until when, an upgrade can be rolled back", Args: cobra.NoArgs,
-		Long: `Shows the state of an upgrade. A release's new features belong to a level, and stay off until the cluster
-takes that level. This happens automatically once every node has run the release for a day (the level_soak
-setting). Until then, any node can roll back to the previous release.
+		Long: `Shows the state of an upgrade. The cluster's level is a number that determines which features are
+enabled. A release's new features stay off until the cluster finalizes the upgrade by moving to that release's
+level. This happens automatically once every node has run the release for a day (the level_soak setting). Until
+then, any node can roll back to the previous release.
 
-'lockstep operator level take' takes it now, 'lockstep operator level hold' keeps rollback possible.`,
+'lockstep operator level take' finalizes the upgrade now. 'lockstep operator level hold' keeps rollback
+possible.`,
 		Example: "  lockstep operator level\n  lockstep operator level -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -42,10 +44,10 @@ setting). Until then, any node can roll back to the previous release.
 
 func (a commands) operatorLevelTake() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "take", Short: "Take the next level now, which rules out a rollback", Args: cobra.NoArgs,
-		Long: `Takes the level of the newest release that every node runs, even if the level is on hold. The new features
-become available immediately, and no node can roll back. The command fails if a node runs an earlier release
-or does not answer.`,
+		Use: "take", Short: "Finalize the upgrade now, which prevents a rollback", Args: cobra.NoArgs,
+		Long: `Moves the cluster to the level of the newest release that every node runs, even after
+'lockstep operator level hold'. The new features become available immediately, and no node can roll back. The
+command fails if a node runs an earlier release or does not answer.`,
 		Example: "  lockstep operator level take",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTakeLevel, cli.NoRequest(a.takeLevel)),
@@ -65,8 +67,8 @@ func (a commands) takeLevel(c *client.Client, ctx context.Context, opts ...clien
 	}
 	for _, s := range seen {
 		if s != nil && s.Next > answer.Taken {
-			return nil, fmt.Errorf("the cluster is at level %d, and has not taken level %d: %s; "+
-				"upgrade, start or remove such nodes, then repeat this", answer.Taken, s.Next, s.Reason)
+			return nil, fmt.Errorf("the cluster is at level %d and has not advanced to level %d: %s; upgrade, start "+
+				"or remove those nodes, then try again", answer.Taken, s.Next, s.Reason)
 		}
 	}
 	return answer, nil
@@ -95,11 +97,12 @@ func (a commands) operatorLevelHold() *cobra.Command {
 	var r kms.HoldLevelRequest
 	cmd := &cobra.Command{
 		Use: "hold", Short: "Stay at the current level, so that rollback remains possible", Args: cobra.NoArgs,
-		Long: `Stops the cluster from taking the next level automatically, so that nodes can still roll back to the previous
-release. The hold lasts until --off or 'lockstep operator level take'.`,
+		Long: `Stops the cluster from finalizing an upgrade (moving to the next level) automatically, so that nodes
+can still roll back to the previous release. The hold lasts until you run this command with --off, or run
+'lockstep operator level take'.`,
 		Example: "  lockstep operator level hold\n  lockstep operator level hold --off",
 	}
-	cmd.Flags().BoolVar(&r.Off, "off", false, "let the cluster take the next level by itself again")
+	cmd.Flags().BoolVar(&r.Off, "off", false, "let the cluster finalize upgrades automatically again")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpHoldLevel, (*client.Client).HoldLevel), &r, cli.ArgsInto(),
 		statuscmd.PrintLevelRows)
 }

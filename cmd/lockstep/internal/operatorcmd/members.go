@@ -69,11 +69,13 @@ func (a commands) operatorAllow() *cobra.Command {
 	var r kms.AllowMemberRequest
 	cmd := &cobra.Command{
 		Use: "allow NAME", Aliases: []string{"add"}, Short: "Let a new or removed node join ('add' is the same)",
-		Long: `Lets a node join whose name is new, was removed, or has another certificate key than before. Then start it with
-the address of any member in its peers: it joins by itself, and has a vote once it has caught up.
-The certificate keys of removed nodes stay refused, whatever name they show: give a new node a new
-certificate. To take the removed machine itself back, name its key with --key; the machine's log and
-status have the whole command.`,
+		Long: `Allows a node to join if it is new, was removed, or has a new certificate key. Then start the
+node with any member's address in its peers setting. It joins automatically, and becomes a voter once it has
+caught up.
+
+The certificate key of a removed node is refused under any name, so give a new node a new certificate. To
+readmit a removed machine, pass its key fingerprint with --key. That machine's log and status show the full
+command.`,
 		Example: "  lockstep operator allow node-4\n  lockstep operator allow node-4 --key SHA256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
 	}
 	cmd.Flags().StringVar(&r.Key, "key", "", "fingerprint of a removed node's certificate key to accept again: SHA256:...")
@@ -86,12 +88,13 @@ status have the whole command.`,
 func (a commands) operatorRemove() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "remove NAME", Short: "Remove a node; its name and its certificate's key are refused from then on", Args: cli.Exactly("NAME"),
+		Use: "remove NAME", Short: "Remove a node, and block its name and certificate key", Args: cli.Exactly("NAME"),
 		Long: `Removes a node and reports how many failures the cluster can then survive. On a terminal it asks for
 confirmation. The node seals itself when it learns of its removal. With --wait all, the command returns only
-when the node can no longer serve: immediately if it is reachable, otherwise when its lease expires.
+when the node can no longer serve: immediately if it is reachable, otherwise when its lease (the time it may serve
+without the leader) expires.
 
-The leader first asks the voters that would remain, and refuses unless a majority of them answers.`,
+The leader first contacts the voters that would remain, and refuses the removal unless a majority of them answers.`,
 		Example: "  lockstep operator remove node-4\n  lockstep operator remove node-4 --wait all",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return removeVoter(cmd.Context(), a, args[0], "remove", "is removed", yes, (*client.Client).RemoveMember,
@@ -111,7 +114,7 @@ func (a commands) operatorPromote() *cobra.Command {
 	}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpPromoteMember, (*client.Client).PromoteMember), &r,
 		cli.ArgsInto(&r.Name),
-		cli.PrintSentence(func() string { return r.Name + " has a vote as soon as it has caught up." }))
+		cli.PrintSentence(func() string { return r.Name + " becomes a voter as soon as it has caught up." }))
 }
 
 func (a commands) operatorDemote() *cobra.Command {
@@ -149,7 +152,7 @@ func demoteMember(c *client.Client, ctx context.Context, r *kms.MemberRequest, o
 		}
 		if !transport.Pause(patience, formationPollInterval) {
 			return fmt.Errorf("the demotion is recorded, but %s keeps its vote until the other voters have a "+
-				"majority: leave it running, bring them back, and repeat this", r.Name)
+				"majority: leave it running, restore the other voters, and try again", r.Name)
 		}
 	}
 }
@@ -178,9 +181,10 @@ func (a commands) operatorReplace() *cobra.Command {
 	var within time.Duration
 	cmd := &cobra.Command{
 		Use: "replace OLD NEW", Short: "Replace a node with a new one", Args: cli.Exactly("OLD", "NEW"),
-		Long: `Lets the node NEW join, waits until it has a vote and is unsealed, and only then removes OLD. Start and unseal NEW
-before or meanwhile, with the address of any member in its peers. When the command is interrupted, run it again: it goes on
-where it was. A node whose disk was lost needs none of it: start it with an empty data directory and its old name.`,
+		Long: `Lets the node NEW join, waits until it is a voter and is unsealed, and only then removes OLD.
+Start and unseal NEW before or while the command runs, with the address of any member in its peers. If the
+command is interrupted, run it again to resume. You do not need this command for a node that only lost its disk:
+start it with an empty data directory and its old name.`,
 		Example: "  lockstep operator replace node-2 node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] == args[1] {
@@ -223,20 +227,22 @@ func (a commands) replaceMember(ctx context.Context, old, next string) error {
 	replica := hasMember(answer, old, func(m kms.Member) bool { return (m.Replica || m.Standby) && !m.Voter })
 	for !hasMember(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Standby && !m.Replica }) {
-			return fmt.Errorf("%s is a standby, so %s stays. To give it a vote, run "+
-				"'lockstep operator promote %[1]s', then repeat this", next, old)
+			return fmt.Errorf("node %s is a standby, so %s was not removed. To give %[1]s a vote, run 'lockstep "+
+				"operator promote %[1]s', then try again", next, old)
 		}
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica && m.Site != "" }) {
-			return fmt.Errorf("%s is a replica, so %s stays. If both are at one site, run "+
-				"'lockstep operator demote %[2]s' and 'lockstep operator site switchover SITE', then repeat this",
+			return fmt.Errorf("node %s is a replica, so %s was not removed. If both nodes are at the same site, run "+
+				"'lockstep operator demote %[2]s' and 'lockstep operator site switchover SITE', then try again",
 				next, old)
 		}
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica }) {
-			return fmt.Errorf("%s is a replica and cannot take over a vote, so %s stays; restart it without the setting replica", next, old)
+			return fmt.Errorf("node %s is a replica and cannot become a voter, so %s was not removed; restart %[1]s "+
+				"without the replica setting", next, old)
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s does not vote and serve yet, so %s stays; the same command goes on", next, old)
+			return fmt.Errorf("node %s is not yet voting and serving requests, so %s was not removed; run the "+
+				"command again to resume", next, old)
 		case <-time.After(replacePollInterval):
 		}
 		if now, err := c.Members(ctx); err == nil {
@@ -248,7 +254,7 @@ func (a commands) replaceMember(ctx context.Context, old, next string) error {
 			return explainLostResponse(err, old)
 		}
 	}
-	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has the place of %s.\n", next, old) })
+	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has replaced %s.\n", next, old) })
 }
 
 // explainLostResponse adds a warning to err if the response was lost: the membership change may have been made anyway.
@@ -257,8 +263,8 @@ func explainLostResponse(err error, name string) error {
 	if !responseLost(err) {
 		return err
 	}
-	return fmt.Errorf("%s may have lost its vote all the same: 'lockstep operator members' shows it, and "+
-		"repeating the command is safe: %w", name, err)
+	return fmt.Errorf("the response was lost, but node %s may have lost its vote anyway: 'lockstep operator members' "+
+		"shows its role, and repeating the command is safe: %w", name, err)
 }
 
 // responseLost reports whether err leaves the outcome of a request unknown: a node may have received the request, but
@@ -302,8 +308,8 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		}
 		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy }
 		if verb == "remove" && hasMember(answer, without, mayBeCutOff) {
-			said += "Do not remove a node that is only cut off: it goes on serving, and after a\n" +
-				"failover to it, two clusters remain.\n"
+			said += "Do not remove a node that is only cut off: it keeps serving, and after a\nfailover to it, two " +
+				"clusters remain.\n"
 		}
 		return said
 	}

@@ -23,20 +23,20 @@ const openItemBatch = 200
 type closeMethod = cli.Method[ceremony.OpenItemsRequest, ceremony.OpenItemsAnswer]
 
 func (a commands) operatorOpenItem() *cobra.Command {
-	return cli.Group("open-item", "Review the changes that a rejoin did not apply",
-		`An open item is a change that was made on nodes that a failover or recovery left
-behind, and that the rejoin did not apply. It stays open until you accept it,
-repeat the change manually, or dismiss it. Open items need level 5.`,
+	return cli.Group("open-item", "Review changes that were not merged after a failover",
+		`After a failover or recovery, a rejoin merges changes from the nodes that did not take part in it. An open
+item is a change that was not applied automatically. It stays open until you accept it, repeat the change
+manually, or dismiss it. Open items require feature level 5 ('lockstep operator level').`,
 		a.openItemList(),
 		cli.Calls(a.openItemClose("accept", "Apply open items", (*client.Client).AcceptOpenItems,
-			`Applies changes that allow more, such as new credentials and permissions. Review
-them first, because their author may have lost access since. --all skips items
-that cannot be accepted. The LockstepOperator policy does not allow this command.`),
+			`Applies open items (unmerged changes) that grant access, such as new credentials and permissions.
+Review them first, because their author may have lost access since. --all skips items that cannot be accepted. The
+LockstepOperator policy does not allow this command.`),
 			"AcceptOpenItems", "ListOpenItems"),
 		cli.Calls(a.openItemClose("dismiss", "Close open items without applying them",
 			(*client.Client).DismissOpenItems,
-			`Closes open items without applying them. If you dismiss a revocation, the
-access that it removed stays allowed.`), "DismissOpenItems", "ListOpenItems"))
+			`Closes open items (unmerged changes) without applying them. If you dismiss a revocation, the cluster
+continues to allow the access.`), "DismissOpenItems", "ListOpenItems"))
 }
 
 func (a commands) openItemList() *cobra.Command {

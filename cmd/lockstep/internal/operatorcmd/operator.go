@@ -27,8 +27,8 @@ type commands struct{ *cli.App }
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	return a.ClientFlags(cli.Grave(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
-		`Commands for cluster operators. init and seal act on the first address, and unseal on the first that is
-sealed. With --cluster, unseal and seal act on every node.`,
+		`Commands for cluster operators. The init and seal commands act on the first node in --addr. The unseal
+command acts on the first sealed node in --addr. With --cluster, unseal and seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
 		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
 		a.operatorSite(), a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
@@ -98,12 +98,13 @@ func (a commands) operatorCancel() *cobra.Command {
 func (a commands) operatorSeal() *cobra.Command {
 	var r kms.SealRequest
 	cmd := &cobra.Command{
-		Use: "seal", Short: "Seal the first address's node, or every node", Args: cobra.NoArgs,
-		Long:    "Seals a node: running requests get 5 s to finish, then every key is wiped from its memory.\nOnly key shares unseal it again, also after a restart.",
+		Use: "seal", Short: "Seal the node at the first address, or every node", Args: cobra.NoArgs,
+		Long: "Seals a node: running requests get 5 s to finish, then every key is wiped from its memory.\nOnly " +
+			"key shares unseal it again, even after a restart.",
 		Example: "  lockstep operator seal --addr https://node2:8200\n  lockstep operator seal --cluster",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("site") {
-				return cli.UsageErrorf("--site does not choose what is sealed: name one node at a time with --addr")
+				return cli.UsageErrorf("--site cannot select the nodes to seal: name one node at a time with --addr")
 			}
 			c, err := a.Connect()
 			if err != nil {
@@ -134,7 +135,8 @@ func (a commands) operatorSeal() *cobra.Command {
 func (a commands) operatorStatus() *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show each node's health and unseal progress", Args: cobra.NoArgs,
-		Long:    "Asks every address for its health and seal status. It needs no identity. Exit status 1 when no node answers.",
+		Long: "Shows the health and seal status of the node at each address. No credentials are needed. Exit " +
+			"status 1 when no node answers.",
 		Example: "  lockstep operator status\n  lockstep operator status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := statuscmd.QueryNodes(cmd.Context(), a.App)
@@ -160,9 +162,8 @@ func (a commands) operatorCancelCollect() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel-collect COLLECTION_ID", Short: "Discard the shares collected for a ceremony",
 		Args: cli.Exactly("COLLECTION_ID"),
-		Long: `Wipes the key shares that holders have submitted with --collect. It needs no
-identity. Every holder who submits a share, or tries with --preview, is shown
-the id.`,
+		Long: `Wipes the key shares that holders have submitted with --collect. It needs no credentials. The
+collection ID is printed whenever a holder submits a share or uses --preview.`,
 		Example: "  lockstep operator cancel-collect 5xq2mwn7hdlcbk3t4yafr6ejuz@node1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()

@@ -46,8 +46,8 @@ func readRecipients(cmd *cobra.Command, recipients []string, shares *int, thresh
 		}
 	}
 	if several && len(recipients) < max(threshold, *shares) {
-		return nil, fmt.Errorf("all keys of one --recipient open the same share, so there are too few holders (%d): "+
-			"give --recipient once for each", len(recipients))
+		return nil, fmt.Errorf("too few share holders (%d): each --recipient is one holder, even if it lists "+
+			"several keys; repeat --recipient for each holder", len(recipients))
 	}
 	return names, nil
 }
@@ -58,7 +58,7 @@ func recipientKeys(number int, value string) ([]string, error) {
 	if _, err := os.Stat(value); err != nil {
 		keys, err := recipient.Lines(value)
 		if err != nil {
-			return nil, fmt.Errorf("recipient %d names no file, and %w", number, err)
+			return nil, fmt.Errorf("recipient %d is not a file, and %w", number, err)
 		}
 		return keys, nil
 	}

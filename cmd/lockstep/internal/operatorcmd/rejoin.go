@@ -22,9 +22,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-const siteRejoinHelp = `Reads from the nodes of SITE what only they have. It adds their keys and
-secrets, repeats their revocations in a form that can be undone, and lets them
-join without votes. Start them as they are, with their old data directories.`
+const siteRejoinHelp = `Brings back the nodes of SITE after a failover to another site. First start those nodes with
+their old data directories. The command adds the keys and secrets that only those nodes have. It applies their
+revocations in a way that you can undo. The nodes then join as non-voters.`
 
 func (a commands) siteRejoin(help string) *cobra.Command {
 	var r ceremony.RejoinSiteRequest
@@ -34,16 +34,15 @@ func (a commands) siteRejoin(help string) *cobra.Command {
 		Args: cli.AtLeast("SITE"),
 		Long: help + `
 
-It also applies their other changes, unless those allow more, destroy data or
-conflict. Such changes become open items, and --yes does not accept them: see
+The command also applies the other changes made on those nodes. However, a change that grants access, destroys data
+or causes a conflict is only recorded for your review, as an "open item". --yes does not accept open items: see
 'lockstep operator open-item --help'. Open items do not change the exit status.
 
-It reads a threshold of the key shares that those nodes had, lists the
-changes, and asks. It is safe to interrupt and to repeat, and exits with 1 while
-a node is not merged or has not joined.
+The command reads a threshold of the key shares that those nodes had, lists the changes, and asks for confirmation.
+It is safe to interrupt and to repeat, and exits with 1 while a node is not merged or has not joined.
 
-Each node keeps its former state until 30 days after that was merged or given
-up. Keys that were given up are then lost for good.`,
+Each node keeps a copy of its data from before the rejoin (its "former state"). The copy is deleted 30 days after
+you merge it or abandon it with --give-up. Abandoned keys are then lost permanently.`,
 		Example: `  lockstep operator site rejoin a --dry-run
   lockstep operator site rejoin a --yes < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,15 +53,15 @@ up. Keys that were given up are then lost for good.`,
 			ctx := cmd.Context()
 			// A share in place of the site must not be sent in a path.
 			if r.Site = args[0]; r.Site != sitename.None && !transport.ValidName(r.Site) {
-				return cli.UsageErrorf("the first argument is the name of the site that comes back")
+				return cli.UsageErrorf("the first argument must be the name of the site to rejoin")
 			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRejoin, Site: r.Site, GiveUp: r.GiveUp, Drill: r.DryRun}
 			r.KeyShares, err = g.Shares(ctx, c, args[1:], q, func() (int, error) {
 				ask := &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true}
 				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
 				if kms.CodeOf(err) == kms.CodeSealed {
-					return 0, errors.New("the nodes at these addresses are sealed: ask the nodes that took over; " +
-						"only those have to be unsealed")
+					return 0, errors.New("the nodes at these addresses are sealed: send the command to the nodes " +
+						"that took over; only those nodes must be unsealed")
 				}
 				if err != nil {
 					return 0, err
@@ -87,7 +86,7 @@ up. Keys that were given up are then lost for good.`,
 	f := cmd.Flags()
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would change, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
-	f.StringSliceVar(&r.GiveUp, "give-up", nil, "give up what cannot be merged of this `NODE`; repeatable")
+	f.StringSliceVar(&r.GiveUp, "give-up", nil, "abandon this `NODE`'s data that cannot be merged; repeatable")
 	return g.AddFlags(cli.Calls(cmd, "RejoinSite"))
 }
 
@@ -104,7 +103,7 @@ func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.Rejo
 		if err != nil || answer.Done || r.DryRun || !a.CanAsk() {
 			return answer, err
 		}
-		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRejoinChanges(w, answer) }, "", "go on")
+		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRejoinChanges(w, answer) }, "", "continue")
 		if err != nil {
 			return nil, err
 		}
@@ -123,9 +122,9 @@ func checkRejoined(r *ceremony.RejoinSiteRequest, answer *ceremony.RejoinSiteAns
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	switch {
 	case !answer.Done && !r.DryRun:
-		return errors.New("nothing was changed: add --yes to agree to these changes")
+		return errors.New("nothing was changed: add --yes to confirm these changes")
 	case len(names) > 0:
-		return fmt.Errorf("the rejoin is not complete: see what is listed for %s", strings.Join(names, ", "))
+		return fmt.Errorf("the rejoin is not complete: see the details listed for %s", strings.Join(names, ", "))
 	}
 	return nil
 }
@@ -138,11 +137,11 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 	for _, m := range answer.Merges {
 		fmt.Fprintf(w, "The state left behind%s is from %s.\n", sitename.At(answer.Site), m.At.Format(time.RFC3339))
 		if len(m.Added)+len(m.Repeated) == 0 {
-			fmt.Fprint(w, "Nothing is added or repeated now. What an earlier run has repeated is listed by\n"+
-				"  lockstep audit search --event RepeatRevocation -o json\n")
+			fmt.Fprint(w, "Nothing is added or repeated now. To list what earlier runs repeated:\n  lockstep audit "+
+				"search --event RepeatRevocation -o json\n")
 		}
 		if m.Unreadable > 0 {
-			fmt.Fprintf(w, "%s of it cannot be opened.\n", text.Count(m.Unreadable, "record"))
+			fmt.Fprintf(w, "%s of that state cannot be opened.\n", text.Count(m.Unreadable, "record"))
 		}
 		left := atOldSite(m.Left)
 		m.Added = atOldSite(m.Added)
@@ -188,9 +187,9 @@ func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer, advice string) 
 		}
 	}
 	if len(answer.Joined) > 0 && answer.Site == sitename.None {
-		fmt.Fprint(w, "\nTo unseal those that are sealed:\n  lockstep operator unseal --cluster\n")
+		fmt.Fprint(w, "\nTo unseal the sealed nodes:\n  lockstep operator unseal --cluster\n")
 	} else if len(answer.Joined) > 0 {
-		fmt.Fprintf(w, "\nTo unseal those that are sealed, and to move the votes to them:\n"+
-			"  lockstep operator unseal --cluster\n  lockstep operator site switchover %s\n", answer.Site)
+		fmt.Fprintf(w, "\nTo unseal the sealed nodes and move the votes to them:\n  lockstep operator unseal "+
+			"--cluster\n  lockstep operator site switchover %s\n", answer.Site)
 	}
 }

@@ -23,16 +23,19 @@ func (a commands) operatorRekey() *cobra.Command {
 	r, g := ceremony.RekeyRequest{}, &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
 		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: keyshares.Args,
-		Long: `Generates new key shares, a new root key and a new keyring key. It needs a threshold of the current shares,
-read from hidden prompts, standard input (one per line), or arguments, which other users of this machine can
-see while the command runs. The new shares are printed only once and are not stored.
+		Long: `Generates new key shares, a new root key and a new keyring key. The command
+needs a threshold of the current shares. Enter them at hidden prompts, on
+standard input (one per line), or as arguments. Other users of this machine can
+see arguments while the command runs. The new shares are printed only once and
+are not stored.
 
 The new shares cannot unseal yet, and the current ones stay valid. Each holder confirms receipt with
 'lockstep operator rekey prove'. Then 'lockstep operator rekey finish' activates the new shares, or
 'lockstep operator rekey cancel' discards them.
 
-With --recipient, once for each holder, each share is printed as an age file (https://age-encryption.org) that only
-its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator rekey prove'.
+To encrypt the shares, pass --recipient once for each holder. Each share is then printed as an age file
+(https://age-encryption.org) that only its holder can open:
+'age --decrypt --identity KEY share.age | lockstep operator rekey prove'.
 
 With --shares-only the root key and the keyring are kept. Use it only if you still trust the old holders.
 Anyone with the old shares and an old disk, backup or log can recover the root key, which also decrypts
@@ -60,8 +63,8 @@ everything written later.`,
 				if len(r.Recipients) > 0 {
 					once = "'lockstep operator rekey status --share N' shows a share again."
 				}
-				fmt.Fprintf(w, "\n%s\nThe present shares stay valid until any %d of these %s the rekey.\n"+
-					"Next, each holder: lockstep operator rekey prove\nThen: lockstep operator rekey finish\n",
+				fmt.Fprintf(w, "\n%s\nThe current shares stay valid until any %d of these %s the rekey.\nNext, each "+
+					"holder: lockstep operator rekey prove\nThen: lockstep operator rekey finish\n",
 					once, answer.Threshold, text.Plural(answer.Threshold, "finishes", "finish"))
 			})
 		},
@@ -94,7 +97,8 @@ func printShares(w io.Writer, shares []kms.SensitiveString, recipients []string)
 func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	cli.Row(w, "UNSEAL", anyShares(s.Threshold, s.Shares))
 	if o := s.OldKeys; o != nil {
-		cli.Row(w, "OLD KEYS", fmt.Sprintf("stay until %s; %d of %d records are still to be sealed anew", o.Until.Format(time.RFC3339), o.Records, o.Of))
+		cli.Row(w, "OLD KEYS", fmt.Sprintf("stay until %s; %d of %d records are still to be re-encrypted",
+			o.Until.Format(time.RFC3339), o.Records, o.Of))
 	}
 	defer func() {
 		for _, c := range s.Collections {
@@ -119,8 +123,8 @@ func (a commands) rekeyStatus() *cobra.Command {
 	var share int
 	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show the current and pending key shares, and which are proven", Args: cobra.NoArgs,
-		Long: `Shows the current and pending sets of key shares, and the numbers of the shares that have been proven.
-With --share it prints one share again that was encrypted to a recipient.`,
+		Long: `Shows the current and pending sets of key shares, and the numbers of the shares that are proven
+(confirmed by their holders). If the new shares were encrypted with --recipient, --share prints one of them again.`,
 		Example: "  lockstep operator rekey status\n  lockstep operator rekey status --share 2 > share-2.age",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -136,13 +140,14 @@ With --share it prints one share again that was encrypted to a recipient.`,
 			}
 			if s.Pending == nil || share < 1 || share > len(s.Pending.EncryptedShares) ||
 				!ageFilePattern().MatchString(s.Pending.EncryptedShares[share-1]) {
-				return fmt.Errorf("no share %d is kept: only those of a rekey with --recipient are, until it is finished", share)
+				return fmt.Errorf("share %d is not stored: shares are stored only during a rekey that uses --recipient",
+					share)
 			}
 			_, err = io.WriteString(a.Out, s.Pending.EncryptedShares[share-1])
 			return err
 		},
 	})
-	cmd.Flags().IntVar(&share, "share", 0, "print the encrypted share of this number")
+	cmd.Flags().IntVar(&share, "share", 0, "print the encrypted share with this number")
 	return cli.Calls(cmd, "RekeyStatus")
 }
 
@@ -172,10 +177,11 @@ func (a commands) rekeyFinish() *cobra.Command {
 		Args: keyshares.Args,
 		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
 same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. An unreachable node seals itself when
-it learns of the change. On a terminal, the command asks first if a share is unproven.
+it learns of the change. On a terminal, the command asks for confirmation if a holder has not run
+'lockstep operator rekey prove'.
 
-The old shares will always open older backups and copies of data directories. Destroy them once you no longer
-keep such copies.`,
+The old shares will always open older backups and copies of data directories. Destroy the old shares once you no
+longer keep those backups and copies, and every node that missed a failover has been merged.`,
 		Example: "  lockstep operator rekey finish\n  lockstep operator rekey finish < new-shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -220,7 +226,8 @@ keep such copies.`,
 						"  %s\n", cli.Cell(sitename.Or(site, "a former state")), cli.Cell(sitename.Rejoin(site)))
 				}
 				if len(answer.AutoUnsealEnded) > 0 {
-					fmt.Fprint(w, "\nNodes do not unseal by themselves any more: 'lockstep operator auto-unseal add', with the new shares.\n")
+					fmt.Fprint(w, "\nAuto-unseal is now off. To enable it with the new shares, run "+
+						"'lockstep operator auto-unseal add'.\n")
 				}
 			})
 		},
@@ -236,26 +243,26 @@ func (a commands) confirmUnproven(p *ceremony.PendingRekey) error {
 		return nil
 	}
 	agreed, err := a.Confirm("Nobody has proven share "+keyshares.FormatNumbers(p.Missing)+
-		". One that is lost cannot be made again. ", "finish all the same")
+		". A lost share cannot be recreated. ", "finish anyway")
 	if err != nil {
 		return err
 	}
 	if !agreed {
-		return errors.New("the rekey is still under way, and the shares before are valid")
+		return errors.New("the rekey is still in progress, and the current shares remain valid")
 	}
 	return nil
 }
 
 func (a commands) rekeyCancel() *cobra.Command {
 	return cli.Command(a.App, &cobra.Command{Use: "cancel", Short: "Discard the new key shares; the current ones stay valid",
-		Long: `Discards the pending key shares, and wipes those that were collected to begin or
-finish a rekey. The current ones stay valid.`,
+		Long: `Discards the pending key shares. It also wipes any shares submitted with --collect to begin or finish
+a rekey. The current shares stay valid.`,
 		Example: "  lockstep operator rekey cancel"},
 		cli.NewEmptyOperation(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty,
 			opts ...client.Option) error {
 			return c.RekeyCancel(ctx, opts...)
 		}), &kms.Empty{}, cli.ArgsInto(), cli.PrintSentence(func() string {
-			return "The new shares are void; the present ones stay valid."
+			return "The new shares were discarded; the current ones stay valid."
 		}))
 }
 

@@ -19,15 +19,14 @@ import (
 func (a commands) operatorResetKeyPolicy() *cobra.Command {
 	g := &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
-		Use: "reset-key-policy KEY [SHARE...]", Short: "Give a key that nobody can manage its default policy",
+		Use: "reset-key-policy KEY [SHARE...]", Short: "Reset the policy of a key that nobody can manage",
 		Args: cli.Between(1, 33, "KEY"),
-		Long: `Replaces the policy of a key in any account by the default one, which leaves
-access to that account's root and identity policies. It needs a threshold of
-the key shares, from hidden prompts, standard input or arguments.
+		Long: `Replaces the policy of a key in any account with the default policy, which defers to
+that account's root user and identity policies. It needs a threshold of the key shares, from hidden
+prompts, standard input or arguments.
 
-Whoever had access through the old policy alone loses it. The old policy is
-printed, so that you can correct it and put it back. Grants stay, and so does a
-scheduled deletion.
+Anyone who had access only through the old policy loses it. The old policy is printed, so that you can
+correct it and put it back. Grants stay, and so does a scheduled deletion.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep operator reset-key-policy alias/payments
@@ -36,7 +35,7 @@ scheduled deletion.
 			// Catch a key share given in place of KEY. It would be sent as the key's name and end up in the audit
 			// trail.
 			if cli.HasShare(args[0]) {
-				return cli.UsageErrorf("the first argument is the key, not a key share")
+				return cli.UsageErrorf("the first argument must be the key, not a key share")
 			}
 			c, err := a.Connect()
 			if err != nil {
@@ -57,8 +56,8 @@ func printPolicyReset(w io.Writer, answer *kms.ResetKeyPolicyAnswer) {
 	cli.Pairs(w, "KEY", answer.KeyID, "STATE", string(answer.KeyState), "POLICY", "the default one of its account")
 	if answer.DeletionDate != nil {
 		cli.Row(w, "DELETION", *answer.DeletionDate)
-		fmt.Fprintf(w, "\nThe deletion is still scheduled. To keep the key, its account runs:\n"+
-			"lockstep key cancel-deletion %s\n", cli.Cell(answer.KeyID))
+		fmt.Fprintf(w, "\nThe deletion is still scheduled. To keep the key, its owner must run:\nlockstep key "+
+			"cancel-deletion %s\n", cli.Cell(answer.KeyID))
 	}
 	if answer.PreviousPolicy != "" {
 		fmt.Fprintf(w, "\nThe policy was:\n%s\n", policyLine(answer.PreviousPolicy))
@@ -79,9 +78,9 @@ func (a commands) operatorLockedKeys() *cobra.Command {
 		Use: "locked-keys", Short: "List the keys that nobody can manage", Args: cobra.NoArgs,
 		Long: `Lists the keys of all accounts and regions whose policy nobody can change:
 
-  locked       the policy lets no identity that exists change it
-  expiring     that will be so once a date in the policy has passed
-  conditional  it takes an address, a tag or the like that this call lacks
+  locked       no existing identity has permission to change the policy
+  expiring     the key becomes locked after a date in the policy
+  conditional  this request fails a policy condition, such as an address or tag
 
 'lockstep operator reset-key-policy' gives such a key its default policy.`,
 		Example: "  lockstep operator locked-keys",

@@ -9,40 +9,55 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorRootKey() *cobra.Command {
 	g := &keyshares.Collector{App: a.App}
+	var account string
 	cmd := &cobra.Command{
-		Use: "root-access-key [SHARE...]", Short: "Replace the operator account's lost root access key",
+		Use: "root-access-key [SHARE...]", Short: "Replace an account's lost or stolen root access key",
 		Args: keyshares.Args,
-		Long: `Makes a new access key of the operator account's root with a threshold of the key shares, and no other
-identity. All access keys that the root had are deleted: one that is lost may have been found. The cluster has
-to be unsealed.
+		Long: `Creates a new access key for an account's root user. It needs the threshold number of key shares,
+but no credentials. All previous root access keys are deleted, in case they are compromised. The cluster must be
+unsealed.
 
-The shares come from hidden prompts, from standard input (one a line), or from arguments, which others on
-this machine can see while the command runs. The access key is printed this once.`,
-		Example: "  lockstep operator root-access-key\n  lockstep operator root-access-key < shares.txt",
+Use --tenant for an account other than the operator account. This also works for a suspended account. Users,
+roles, grants and policies that a thief added remain, so review them afterwards.
+
+The shares come from hidden prompts, from standard input (one per line), or from arguments, which others on this
+machine can see while the command runs. The access key is printed only once.`,
+		Example: "  lockstep operator root-access-key\n" +
+			"  lockstep operator root-access-key --tenant 111122223333 < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if account == "" && cmd.Flags().Changed("account") {
+				a.Say("Warning: --account is ignored, and the operator account's key is replaced. For another " +
+					"account, use --tenant.")
+			}
 			c, err := a.Connect()
 			if err != nil {
 				return err
 			}
 			r, q := client.RootAccessKeyRequest{}, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey}
-			if r.KeyShares, err = g.Shares(cmd.Context(), c, args, q,
-				keyshares.ThresholdFunc(cmd.Context(), c)); err != nil {
-				return err
+			r.Account, q.Account = account, account
+			r.KeyShares, err = g.Shares(cmd.Context(), c, args, q, keyshares.ThresholdFunc(cmd.Context(), c))
+			var answer *client.RootAccessKeyAnswer
+			if err == nil {
+				answer, err = c.CreateRootAccessKey(cmd.Context(), r)
 			}
-			answer, err := c.CreateRootAccessKey(cmd.Context(), r)
-			if err != nil {
+			if account != "" && kms.CodeOf(err) == kms.CodeInvalidRequest { // Earlier releases reject unknown fields.
+				return fmt.Errorf("--tenant needs release 5; specify an upgraded node with --addr: %w", err)
+			} else if err != nil {
 				return err
 			}
 			return a.Print(answer, func(w io.Writer) {
+				cli.NonZeroPairs(w, "ACCOUNT", account)
 				cli.Pairs(w, "ACCESS KEY ID", answer.AccessKeyID, "SECRET ACCESS KEY", string(answer.SecretAccessKey))
-				fmt.Fprint(w, "\nThis is shown once. The access keys that the root had before are deleted.\n")
+				fmt.Fprint(w, "\nThis is shown once. The root user's previous access keys are deleted.\n")
 			})
 		},
 	}
+	cmd.Flags().StringVar(&account, "tenant", "", "account `ID` of the tenant (default: the operator account)")
 	return g.AddFlags(cli.Calls(cmd, "CreateRootAccessKey", "SealStatus"))
 }

@@ -24,9 +24,9 @@ import (
 const switchoverPollInterval = 250 * time.Millisecond
 
 func (a commands) operatorSite() *cobra.Command {
-	return cli.Group("site", "Show the sites, and move the votes between them",
-		`A site is a group of nodes that may fail together, such as a data center. Each node names its own in the
-setting site. Use switchover while the cluster has a leader, and failover when the site with the votes is lost.`,
+	return cli.Group("site", "Show the sites, and change which site has the voters",
+		`A site is a group of nodes that may fail together, such as a data center. Each node's site setting
+defines its site. Use switchover while the cluster has a leader, and failover when the voting site is lost.`,
 		statuscmd.SitesCommand(a.App), a.siteBound(), a.siteSwitchover(),
 		a.siteFailover(siteFailoverHelp), a.siteRejoin(siteRejoinHelp))
 }
@@ -35,9 +35,9 @@ func (a commands) siteBound() *cobra.Command {
 	var r kms.SetSiteBoundRequest
 	cmd := &cobra.Command{
 		Use: "bound SITE DURATION", Short: "Set how long a site serves while it is cut off",
-		Long: `Gives a site a revocation bound of its own, from 1s to 7d. While the site is cut off, its nodes serve
-cryptography for that long, also with keys and credentials that were revoked meanwhile. The word default returns to
-the setting revocation_bound.
+		Long: `Sets a site's revocation bound: how long its nodes keep serving cryptographic requests while the site
+is disconnected, from 1s to 7d. During that time, the nodes still accept keys and credentials that have since been
+revoked. Specify 'default' to use the cluster's revocation_bound setting.
 
 Set it beforehand: a site that is already cut off keeps the bound that it had.`,
 		Example: "  lockstep operator site bound b 3d\n  lockstep operator site bound b default",
@@ -46,16 +46,17 @@ Set it beforehand: a site that is already cut off keeps the bound that it had.`,
 		func(args []string) error {
 			r.Site, r.Bound = args[0], args[1]
 			if _, err := kms.ParseSiteBound(r.Bound); err != nil {
-				return cli.UsageErrorf("DURATION is from 1s to 7d, such as 90m or 3d, or default; not %q", r.Bound)
+				return cli.UsageErrorf("DURATION must be from 1s to 7d, such as 90m or 3d, or default; not %q", r.Bound)
 			}
 			return nil
 		},
 		func(w io.Writer, answer *kms.SitesAnswer) {
 			s := siteNamed(answer, r.Site)
-			fmt.Fprintf(w, "Site %s serves for %s when it is cut off. A revocation may take as long to bind there.\n",
+			fmt.Fprintf(w, "Site %s serves for %s when it is cut off. A revocation may take that long "+
+				"to apply there.\n",
 				r.Site, status.Span(s.BoundSeconds))
 			if s.Away {
-				fmt.Fprintln(w, "It is away now, and keeps its former bound until it is back.")
+				fmt.Fprintln(w, "The site is unreachable, and keeps its previous bound until it reconnects.")
 			}
 		})
 }
@@ -72,14 +73,15 @@ func (a commands) siteSwitchover() *cobra.Command {
 	var within time.Duration
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "switchover SITE", Short: "Move the votes and the leadership to a site", Args: cli.Exactly("SITE"),
-		Long: `Gives the votes to the nodes of SITE, even if they are set to be replicas, and waits until one of them
-leads. The nodes of all other sites keep serving as standbys, without a vote. No call and no change is lost.
+		Use: "switchover SITE", Short: "Move the voter and leader roles to a site", Args: cli.Exactly("SITE"),
+		Long: `Makes the nodes of SITE the voters, even if they are configured as replicas, and waits until one
+of them is the leader. The nodes of all other sites keep serving as standbys, without a vote. No requests or
+writes are lost.
 
 It needs a leader, and healthy, unsealed nodes at SITE. The cluster finishes the switch by itself, so the command is
 safe to interrupt and to repeat. To go back, switch over to the former site.
 
-If that would bring three or more voters below three, the command asks first; a script passes --yes.`,
+If the number of voters would drop below three, the command asks for confirmation. In scripts, pass --yes.`,
 		Example: "  lockstep operator site switchover b",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if within <= 0 {
@@ -95,7 +97,7 @@ If that would bring three or more voters below three, the command asks first; a 
 			case responseLost(err):
 				return fmt.Errorf("the switch may have begun, and repeating the command is safe: %w", err)
 			case code == kms.CodeNoQuorum, code == kms.CodeCannotConfirm, code == kms.CodeNoLease:
-				return fmt.Errorf("a switchover needs a leader; if the site with the votes is lost, see "+
+				return fmt.Errorf("a switchover needs a leader; if the site with the voting nodes is lost, see "+
 					"'lockstep operator site failover --help': %w", err)
 			case err != nil:
 				return err
@@ -111,7 +113,7 @@ If that would bring three or more voters below three, the command asks first; a 
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&within, "within", 5*time.Minute, "stop waiting after this long; the switch goes on")
+	cmd.Flags().DurationVar(&within, "within", 5*time.Minute, "stop waiting after this long; the switch continues")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask, even if fewer than three voters remain")
 	return cli.Calls(cmd, "SwitchoverSite", "ListSites")
 }
@@ -149,8 +151,8 @@ func (a commands) awaitSwitchover(ctx context.Context, c *client.Client, site st
 			printed = line
 		}
 		if !transport.Pause(ctx, switchoverPollInterval) {
-			return nil, fmt.Errorf("the switch to site %s is not finished, and goes on without this command: "+
-				"watch it with 'lockstep operator site status', or repeat the command", site)
+			return nil, fmt.Errorf("the switch to site %s is not finished, and continues in the background: watch "+
+				"it with 'lockstep operator site status', or repeat the command", site)
 		}
 		switch next, err := c.ListSites(ctx); {
 		case err == nil:

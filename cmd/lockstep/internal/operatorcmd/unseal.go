@@ -26,12 +26,13 @@ func (a commands) operatorUnseal() *cobra.Command {
 	var r client.UnsealRequest
 	cmd := &cobra.Command{
 		Use: "unseal [SHARE]", Short: "Submit a key share", Args: cli.AtMost("SHARE"),
-		Long: `Submits a share to the first address whose node is sealed, and names the others that are.
-It comes from a hidden prompt, from standard input (one share a
-line), or from the argument, which others on this machine can see while the command runs. With
---cluster the node relays the shares to every sealed node, also when it is unsealed itself. The
-command then names the nodes that are still sealed after a few seconds. After a threshold of
-shares, it fails if one of them answers that it still waits for shares.`,
+		Long: `Submits a key share to the first sealed node in the address list, and lists the other sealed
+nodes. The share is read from a hidden prompt, standard input (one per line), or the argument, which other users
+of this machine can see while the command runs.
+
+With --cluster, the node that receives the shares relays them to every sealed node. An unsealed node can also relay
+shares. The command then lists the nodes that are still sealed after a few seconds. It fails if you submitted the
+threshold number of shares and a node is still waiting for more.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -79,7 +80,7 @@ shares, it fails if one of them answers that it still waits for shares.`,
 				result.StillSealed = append(result.StillSealed, m.Name)
 			}
 			if len(result.StillSealed) > 0 && len(shares) < result.Threshold {
-				fmt.Fprintf(a.Err, "The share was passed on. A sealed node opens when it has %d different ones.\n",
+				fmt.Fprintf(a.Err, "The share was relayed. Each sealed node needs %d different shares.\n",
 					result.Threshold)
 			}
 			if err := a.Print(result, result.print); err != nil || len(shares) < result.Threshold {
@@ -90,7 +91,7 @@ shares, it fails if one of them answers that it still waits for shares.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&r.Cluster, "cluster", false, "relay to every sealed node")
-	f.StringVar(&r.AttemptID, "attempt", "", "the attempt that the share is for; refused when another one runs")
+	f.StringVar(&r.AttemptID, "attempt", "", "ID of the unseal attempt; fails if a different attempt is in progress")
 	return cli.Calls(cmd, "Unseal")
 }
 

@@ -35,7 +35,7 @@ func (f *File) commitInPlace(keep bool) (kept string, err error) {
 		return kept, err
 	}
 	if err := f.inPlace.Chmod(f.mode); err != nil && info.Mode().Perm()&^f.mode&0o004 != 0 {
-		return kept, fmt.Errorf("everybody may read the file, and that cannot be changed: %w", err)
+		return kept, fmt.Errorf("the file is world-readable, and its permissions cannot be changed: %w", err)
 	}
 	// The part that makes the file longer comes first, so that a full disk leaves the old content whole.
 	end := min(info.Size(), f.size)

@@ -63,12 +63,12 @@ func (f *File) keepByLink() (string, error) {
 }
 
 // ErrCannotKeep means that nothing was written, because the file's content would have been lost.
-var ErrCannotKeep = errors.New("what it holds cannot be kept beside it")
+var ErrCannotKeep = errors.New("the existing file cannot be backed up in its directory")
 
 // keepByCopy refuses to copy to another file system, which could take plaintext from a RAM disk to a real one.
 func (f *File) keepByCopy() (string, error) {
 	if dir, err := os.Stat(filepath.Dir(f.target)); err != nil || !sameDevice(dir, f.old) {
-		return "", errors.New("its folder is on another file system")
+		return "", errors.New("the directory is on another file system")
 	}
 	old, err := os.Open(f.target)
 	if err != nil {

@@ -104,13 +104,13 @@ func follow(name string) (string, error) {
 			return filepath.Join(dir, base), nil
 		}
 		if isPlanted(filepath.Join(dir, base)) {
-			return "", fmt.Errorf("%s is another user's link in a shared folder: write to another file", name)
+			return "", fmt.Errorf("%s is another user's link in a shared directory: write to another file", name)
 		}
 		if name = to; !filepath.IsAbs(to) {
 			name = dir + string(filepath.Separator) + to // Join would drop a ".." together with a link before it.
 		}
 	}
-	return "", fmt.Errorf("%s is in a loop of links", name)
+	return "", fmt.Errorf("%s is in a symbolic link loop", name)
 }
 
 // isPlanted reports whether another user has made a file or link in a folder such as /tmp, perhaps to be given what is

@@ -134,7 +134,8 @@ func (p *Profile) Resolve() (*Profile, error) {
 			return nil, fmt.Errorf("its settings come from another profile, which cannot be read: %w", err)
 		}
 		if base.From != "" {
-			return nil, fmt.Errorf("its settings come from %s, which itself has 'from'", base.File)
+			return nil, fmt.Errorf("its settings come from %s, which itself has 'from'; profiles can inherit only "+
+				"one level", base.File)
 		}
 	}
 	all := *p
@@ -162,7 +163,7 @@ func parse(content []byte) (*Profile, error) {
 		return nil, err
 	}
 	if len(document.Content) == 0 || document.Content[0].Kind != yaml.MappingNode {
-		return nil, errors.New("this is not a profile, which has lines such as 'addr: https://kms1:8200'")
+		return nil, errors.New("the file is not a profile: expected lines such as 'addr: https://kms1:8200'")
 	}
 	p, seen := &Profile{}, map[string]bool{}
 	for pair := range slices.Chunk(document.Content[0].Content, 2) {
@@ -197,7 +198,7 @@ func (p *Profile) set(key string, value *yaml.Node) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("a profile has no setting %.20q, only %s", key, strings.Join(known, ", "))
+	return fmt.Errorf("unknown profile setting %.20q; valid settings: %s", key, strings.Join(known, ", "))
 }
 
 func (p *Profile) check() error {
@@ -213,7 +214,7 @@ func (p *Profile) check() error {
 		return errors.New("console is not a URL such as https://kms.example.com")
 	}
 	if (p.ClientCert == "") != (p.ClientKey == "") {
-		return errors.New("a client certificate and its key go together")
+		return errors.New("a client certificate and its key must be set together")
 	}
 	return nil
 }

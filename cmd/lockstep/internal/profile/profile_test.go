@@ -38,9 +38,9 @@ var wrongProfiles = map[string]string{
 	"addr: https://ann:hush@a":             "address 1 is not a URL",
 	"region: a":                            "needs addr",
 	"addr: https://a\naddr: https://b":     "line 2: addr is set twice",
-	"addr: https://a\nca_cert: hush":       `line 2: a profile has no setting "ca_cert"`,
+	"addr: https://a\nca_cert: hush":       `line 2: unknown profile setting "ca_cert"`,
 	"addr: https://a\ninit_token: [hush]":  "line 2: init_token takes a single value",
-	"addr: https://a\nclient_cert: op.pem": "go together",
+	"addr: https://a\nclient_cert: op.pem": "must be set together",
 }
 
 func TestWrongProfilesAreExplained(t *testing.T) {

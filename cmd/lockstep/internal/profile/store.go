@@ -32,7 +32,7 @@ func StoreOf(env func(string) string) Store {
 // Check returns an error if there is no place for the store.
 func (s Store) Check() error {
 	if s == "" {
-		return errors.New("there is no place for profiles and logins: set HOME or XDG_CONFIG_HOME")
+		return errors.New("cannot determine the directory for profiles and logins: set HOME or XDG_CONFIG_HOME")
 	}
 	return nil
 }
@@ -42,7 +42,7 @@ var namePattern = text.Pattern(`^[A-Za-z0-9][\w.-]{0,63}$`)
 // File returns the file of a named profile, whether or not it exists.
 func (s Store) File(name string) (string, error) {
 	if !namePattern().MatchString(name) {
-		return "", fmt.Errorf("%.70q is not a name for a profile, which has up to 64 letters, digits and '._-'", name)
+		return "", fmt.Errorf("%.70q is not a valid profile name: use up to 64 letters, digits and '._-'", name)
 	}
 	return filepath.Join(string(s), "profiles", name+".yaml"), s.Check()
 }
@@ -78,12 +78,12 @@ func (s Store) Read(name string) (*Profile, error) {
 		return p, err
 	}
 	if _, err := os.Stat(filepath.Join(name, FileName)); err == nil {
-		return nil, fmt.Errorf("there is no profile %s: write ./%[1]s for the folder of that name", name)
+		return nil, fmt.Errorf("there is no profile %s: use ./%[1]s for the folder of that name", name)
 	}
 	if names := s.Names(); len(names) > 0 {
 		return nil, fmt.Errorf("there is no profile %s, only %s", name, strings.Join(names, ", "))
 	}
-	return nil, fmt.Errorf("there is no profile %s: 'lockstep profile add' makes one", name)
+	return nil, fmt.Errorf("there is no profile %s: create it with 'lockstep profile add'", name)
 }
 
 // Find returns a profile as it is written. The profile is given by its name, or by a path with a slash.

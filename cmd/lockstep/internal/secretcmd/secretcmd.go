@@ -11,7 +11,6 @@ import (
 	"io"
 	"path"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -19,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/allowcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -28,53 +28,58 @@ type commands struct{ *cli.App }
 // Command returns the 'lockstep secret' command.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
-	return a.ClientFlags(cli.Group("secret", "Keep versioned secrets, such as the keys of databases",
+	return a.ClientFlags(cli.Group("secret", "Manage versioned secrets, such as database keys",
 		`A secret is a JSON object that is stored encrypted under a key. Each write adds
-a version. NAME is MOUNT/PATH, as Vault's clients see it: kv/shop/db.`,
+a version. NAME is MOUNT/PATH, as Vault clients see it: kv/shop/db.`,
 		a.put(), a.get(), a.list(), a.describe(), a.update(), a.delete(), a.undelete(), a.destroy(), a.destroyAll(),
-		allowcmd.Folder(app), allowcmd.NotFolder(app)))
+		a.patch(), a.rollback(), allowcmd.Secrets(app), allowcmd.NotSecrets(app)))
 }
 
 func (a commands) put() *cobra.Command {
 	r := &kms.PutSecretRequest{}
 	cmd := &cobra.Command{Use: "put NAME [FIELD=VALUE...]", Short: "Write a new version of a secret",
 		Args: cli.AtLeast("NAME"),
-		Long: `Writes the next version: the given fields, or else a JSON object from standard
-input or a file. It has no field of the version before.
+		Long: `Writes a new version of a secret from the given fields, or from a JSON object on
+standard input or in a file. Fields that you omit are dropped. To keep them, use
+'lockstep secret patch'.
 
   FIELD=TEXT   the text; the shell's history and 'ps' show it
   FIELD=@FILE  the text of the file; write \@ for a text that begins with @
   FIELD=-      standard input with its last newline, or a hidden prompt
 
-Without --key the secret keeps its key. A new one gets alias/kv/MOUNT if there
-is such an alias, and else the managed key alias/aws/kv.`,
+To report dropped fields, the command then tries to read the previous version.
+This read appears in the audit log. With JSON input or --random, the read
+happens only if you run the command at a terminal.
+
+Without --key the secret keeps its key. A new secret uses alias/kv/MOUNT if that
+alias exists, and otherwise the managed key alias/aws/kv.`,
 		Example: `  lockstep secret put kv/shop/db user=shop password=- ca=@ca.pem
   lockstep secret put kv/shop/db --in db.json
+  lockstep secret put kv/shop/db --env-file .env
   lockstep secret put mariadb/1 --random data`}
 	in := cmd.Flags().String("in", "", "read the value from this `file`")
 	random := cmd.Flags().String("random", "", "write 32 random bytes, in hex, as this `field`")
-	cas := cmd.Flags().Int("cas", 0, "only if this is the newest `version`; 0: none")
+	envFile := envFileFlag(cmd)
 	cli.KeyVar(cmd, &r.KeyID, "key", "encrypt under this key")
-	cmd.MarkFlagsMutuallyExclusive("in", "random")
+	cmd.MarkFlagsMutuallyExclusive("in", "random", "env-file")
+	compare := false
 	fill := func(args []string) (err error) {
-		if name, _, isField := strings.Cut(args[0], "="); isField && !strings.Contains(name, "/") {
-			// Sent as a name, the value would be written to the audit trail.
-			return cli.UsageErrorf("NAME is missing before the fields")
-		}
-		if r.Name = args[0]; cmd.Flags().Changed("cas") {
-			r.CAS = cas
-		}
+		// Jobs that write whole values often may not read, and would be denied on every run.
+		compare = len(args) > 0 || len(*envFile) > 0 || a.Width() > 0
 		switch {
-		case len(args) > 1 && *in+*random != "":
-			return cli.UsageErrorf("FIELD=VALUE, --in and --random exclude each other")
-		case len(args) > 1:
-			r.Value, err = a.valueOfFields(args[1:])
+		case cmd.Flags().Changed("env-file"):
+			r.Value, err = a.valueOfEnvFile(*envFile, args)
+			return err
+		case len(args) > 0 && *in+*random != "":
+			return cli.UsageErrorf("FIELD=VALUE, --in and --random cannot be used together")
+		case len(args) > 0:
+			r.Value, err = a.valueOfFields(args)
 			return err
 		case *random == "":
 			r.Value, err = a.readValue(*in)
 			return err
 		case !utf8.ValidString(*random):
-			return errors.New("the field of --random is not UTF-8: set the terminal or the script to UTF-8")
+			return errors.New("the field name in --random is not UTF-8: set the terminal or the script to UTF-8")
 		}
 		var key [32]byte
 		defer clear(key[:])
@@ -82,28 +87,38 @@ is such an alias, and else the managed key alias/aws/kv.`,
 		r.Value, err = json.Marshal(map[string]string{*random: hex.EncodeToString(key[:])})
 		return err
 	}
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutSecret, (*client.Client).PutSecret), r, fill,
-		func(w io.Writer, answer *kms.PutSecretAnswer) {
-			cli.Pairs(w, "NAME", r.Name, "VERSION", answer.Version.Version, "KEY ID", path.Base(answer.Version.KeyID))
-			for _, n := range answer.Destroyed {
-				cli.Pairs(w, "DESTROYED", n)
-			}
-		})
+	return a.writeCommand(cmd, r, fill, func(c *client.Client, ctx context.Context, r *kms.PutSecretRequest,
+		o ...client.Option) (*kms.PutSecretAnswer, error) {
+		answer, err := c.PutSecret(ctx, r, o...)
+		if err == nil && compare {
+			a.sayDropped(ctx, c, r, answer)
+		}
+		return answer, err
+	})
 }
 
 func (a commands) get() *cobra.Command {
 	r := &kms.GetSecretRequest{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Print a secret's value",
-		Example: "  lockstep secret get kv/shop/db --field password\n  lockstep secret get kv/shop/db --version 1"}
+		Long: `Prints a secret's value as JSON. With -o env, it prints lines of
+export FIELD='VALUE', which a shell and --env-file read back exactly.
+
+--out replaces the file only after a successful read. A new file gets mode 0600.
+An existing file keeps its owner and group, and all other users lose access.`,
+		Example: `  lockstep secret get kv/shop/db --field password
+  lockstep secret get kv/shop/db --version 1
+  lockstep secret get kv/shop/db --field ca --out ca.pem
+  lockstep secret get kv/shop/db -o env`}
+	out := cmd.Flags().String("out", "", "write to this `file` instead of standard output")
 	cmd.Flags().IntVar(&r.Version, "version", 0, "this version instead of the newest")
-	field := cmd.Flags().String("field", "", "print only the field of this `name`: text as it is, without a newline")
-	cli.DocumentCommand(a.App, cmd, cli.NewOperation(kms.OpGetSecret, (*client.Client).GetSecret), r,
-		cli.ArgsInto(&r.Name),
-		func(answer *kms.GetSecretAnswer) string { return string(answer.Value) })
-	whole := cmd.RunE
+	field := cmd.Flags().String("field", "", "print only the field with this `name`, as raw text with no added newline")
+	cmd.Args = cli.Exactly("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		asEnv := a.TakeOutput("env")
 		if !cmd.Flags().Changed("field") {
-			return whole(cmd, args)
+			field = nil
+		} else if asEnv {
+			return cli.UsageErrorf("--field and -o env cannot be used together")
 		}
 		c, err := a.Connect()
 		if err != nil {
@@ -115,9 +130,17 @@ func (a commands) get() *cobra.Command {
 			return err
 		}
 		defer clear(answer.Value)
-		return a.printField(answer.Value, *field)
+		content, err := a.render(answer, field, asEnv)
+		if err != nil {
+			return err
+		}
+		defer clear(content)
+		if *out != "" && *out != "-" {
+			return outfile.Replace(*out, content, 0o600)
+		}
+		return a.show(content)
 	}
-	return cmd
+	return cli.Calls(cmd, kms.OpGetSecret.Name)
 }
 
 func (a commands) list() *cobra.Command {
@@ -167,12 +190,12 @@ func (a commands) describe() *cobra.Command {
 func (a commands) update() *cobra.Command {
 	r := &kms.UpdateSecretRequest{}
 	cmd := &cobra.Command{Use: "update NAME", Short: "Change a secret's settings",
-		Long: `Changes the settings that are given. Never set --max-versions for a database's
-key: its files and backups need the old versions.`,
+		Long: `Changes the settings that are given. Never set --max-versions on a secret that
+holds a database's key: the database's files and backups need the old versions.`,
 		Example: "  lockstep secret update kv/shop/db --cas-required --metadata owner=shop"}
-	keep := cmd.Flags().Int("max-versions", 0, "versions to keep; 0: as the mount says")
+	keep := cmd.Flags().Int("max-versions", 0, "versions to keep; 0: use the mount's setting")
 	cas := cmd.Flags().Bool("cas-required", false, "refuse writes without --cas")
-	notes := cmd.Flags().StringArray("metadata", nil, "`NAME=VALUE`, repeatable; replaces all notes")
+	notes := cmd.Flags().StringArray("metadata", nil, "`NAME=VALUE`, repeatable; replaces all custom metadata")
 	cmd.MarkFlagsOneRequired("max-versions", "cas-required", "metadata")
 	fill := func(args []string) (err error) {
 		if r.Name = args[0]; cmd.Flags().Changed("max-versions") {
@@ -209,7 +232,7 @@ func versionArgs(r *kms.SecretVersionsRequest) func([]string) error {
 		for _, arg := range args[1:] {
 			n, err := strconv.Atoi(arg)
 			if err != nil || n < 1 {
-				return cli.UsageErrorf("%q is not the number of a version", arg)
+				return cli.UsageErrorf("%q is not a version number", arg)
 			}
 			r.Versions = append(r.Versions, n)
 		}
@@ -231,20 +254,21 @@ func (a commands) delete() *cobra.Command {
 
 func (a commands) undelete() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
-	cmd := &cobra.Command{Use: "undelete NAME [VERSION...]", Short: "Bring deleted versions back, by default the newest", Args: cli.AtLeast("NAME"),
+	cmd := &cobra.Command{Use: "undelete NAME [VERSION...]",
+		Short: "Restore deleted versions, by default the newest", Args: cli.AtLeast("NAME"),
 		Example: "  lockstep secret undelete kv/shop/db 1 2"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUndeleteSecretVersions,
 		(*client.Client).UndeleteSecretVersions), r, versionArgs(r),
 		cli.PrintSentence(func() string { return "Undeleted." }))
 }
 
-const destroyWarning = `There is no waiting period. Whatever was encrypted with a destroyed value is
-lost, in backups too. 'lockstep secret delete' can be undone.`
+const destroyWarning = `There is no waiting period. Any data encrypted with a destroyed value is lost,
+in backups too. For a deletion that you can undo, use 'lockstep secret delete'.`
 
 // withConfirmation wraps fill so that it asks for confirmation at a terminal before anything is destroyed. Scripts must
 // pass --yes.
 func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error) func([]string) error {
-	yes := cmd.Flags().Bool("yes", false, "do not ask")
+	yes := cmd.Flags().Bool("yes", false, "do not ask for confirmation")
 	return func(args []string) error {
 		if err := fill(args); err != nil || *yes {
 			return err
@@ -252,7 +276,7 @@ func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error
 		if !a.CanAsk() {
 			return cli.UsageErrorf("this cannot be undone: confirm with --yes")
 		}
-		answer, err := a.Ask(destroyWarning + "\nType the secret's name to go on: ")
+		answer, err := a.Ask(destroyWarning + "\nType the secret's name to continue: ")
 		if err == nil && answer != args[0] {
 			err = errors.New("nothing was destroyed")
 		}
@@ -262,7 +286,7 @@ func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error
 
 func (a commands) destroy() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "destroy NAME VERSION...", Short: "Destroy versions of a secret for good",
+	cmd := cli.Grave(&cobra.Command{Use: "destroy NAME VERSION...", Short: "Permanently destroy versions of a secret",
 		Args:    cli.AtLeast("NAME", "VERSION"),
 		Long:    "Destroys versions of a secret.\n\n" + destroyWarning,
 		Example: "  lockstep secret destroy kv/shop/db 1 2"})
@@ -273,7 +297,7 @@ func (a commands) destroy() *cobra.Command {
 
 func (a commands) destroyAll() *cobra.Command {
 	r := &kms.SecretRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "destroy-all NAME", Short: "Destroy a secret with all its versions for good",
+	cmd := cli.Grave(&cobra.Command{Use: "destroy-all NAME", Short: "Permanently destroy a secret and all its versions",
 		Long:    "Destroys a secret with all its versions.\n\n" + destroyWarning,
 		Example: "  lockstep secret destroy-all kv/shop/db"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecret, (*client.Client).DestroySecret), r,

@@ -1,6 +1,7 @@
 package secretcmd
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,9 +12,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/envfile"
 	"github.com/lockstep-kms/lockstep/internal/jsoncheck"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -29,6 +32,9 @@ func (a commands) readValue(file string) (kms.Sensitive, error) {
 		return nil, err
 	}
 	if err := jsoncheck.Object(value); err != nil {
+		if found, _ := envfile.Parse(value); len(found) > 0 {
+			return nil, errors.New("the value is not JSON; for NAME=VALUE lines, use --env-file")
+		}
 		return nil, fmt.Errorf("the value %w", err)
 	}
 	return value, nil
@@ -41,8 +47,8 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 	for i, arg := range args {
 		name, value, ok := strings.Cut(arg, "=")
 		if !ok || name == "" {
-			return nil, cli.UsageErrorf("argument %d after NAME is not FIELD=VALUE; quote a value that has blanks, "+
-				"and name a JSON file with --in", i+1)
+			return nil, cli.UsageErrorf("argument %d after NAME is not FIELD=VALUE; quote a value that has spaces. "+
+				"For a JSON file use --in, and for a .env file use --env-file", i+1)
 		}
 		if !utf8.ValidString(arg) {
 			return nil, fmt.Errorf("argument %d after NAME is not UTF-8: set the terminal or the script to UTF-8", i+1)
@@ -87,7 +93,7 @@ func (a commands) fieldValue(name, given string) (string, error) {
 		return "", err
 	}
 	if len(raw) == 0 { // Most likely, the program that was to write the value has failed.
-		return "", errors.New("the input is empty; write FIELD= for an empty value")
+		return "", errors.New("the input is empty; use FIELD= for an empty value")
 	}
 	value, err := text.Decode(raw)
 	defer clear(value)
@@ -110,25 +116,92 @@ func (a commands) readField(name, file string) ([]byte, error) {
 	return term.ReadPassword(int(a.In.(*os.File).Fd()))
 }
 
-// printField prints one field of a secret's value. A program gets a string's exact bytes, and anything else as JSON.
-func (a commands) printField(value kms.Sensitive, name string) error {
-	var fields map[string]json.RawMessage
-	if err := json.Unmarshal(value, &fields); err != nil {
-		return errors.New("the secret's value is not a JSON object")
+func envFileFlag(cmd *cobra.Command) *[]string {
+	return cmd.Flags().StringArray("env-file", nil, "read fields from this .env `file`, or - for standard input; "+
+		"$NAME is not expanded")
+}
+
+// valueOfEnvFile makes a secret's value of a .env file. The command must have no FIELD=VALUE in args.
+func (a commands) valueOfEnvFile(files, args []string) (kms.Sensitive, error) {
+	if len(files) != 1 || files[0] == "" || len(args) > 0 {
+		return nil, cli.UsageErrorf("--env-file takes one file or -, and cannot be used with FIELD=VALUE")
 	}
-	field, ok := fields[name]
-	if !ok {
-		names := slices.Sorted(maps.Keys(fields))
-		return fmt.Errorf("the secret has no field %q; it has %.200q", name, names[:min(len(names), 20)])
+	raw, err := a.ReadInput(files[0])
+	if err != nil {
+		return nil, err
 	}
-	var s string
-	if a.WantsJSON() || field[0] != '"' || json.Unmarshal(field, &s) != nil {
-		return cli.PrintJSON(a.Out, field)
+	defer clear(raw)
+	found, err := envfile.Parse(raw)
+	if err != nil {
+		return nil, fmt.Errorf("--env-file: %w", err)
 	}
-	shown := []byte(s)
+	if len(found) == 0 { // Most likely, the program that was to write the file has failed.
+		return nil, errors.New("--env-file has no NAME=VALUE lines; nothing was written")
+	}
+	value, err := json.Marshal(found)
+	if _, unusable := envfile.Variables(value); unusable != nil {
+		a.Remark("Warning: 'lockstep run' will refuse this secret: " + unusable.Error())
+	}
+	return value, err
+}
+
+// fields holds the JSON text of each field of a secret.
+type fields map[string]json.RawMessage
+
+func fieldsOf(value []byte) (f fields) {
+	_ = json.Unmarshal(value, &f) // The cluster stores only JSON objects.
+	return f
+}
+
+func (f fields) wipe() {
+	for _, value := range f {
+		clear(value)
+	}
+}
+
+func (f fields) names() string {
+	const most = 20
+	names := slices.Sorted(maps.Keys(f))
+	if len(names) > most {
+		return fmt.Sprintf("%.200q and %d more", names[:most], len(names)-most)
+	}
+	return fmt.Sprintf("%.200q", names)
+}
+
+// render returns the output of 'secret get'. For one field, that is a string's exact bytes, and anything else as JSON.
+func (a commands) render(answer *kms.GetSecretAnswer, field *string, asEnv bool) ([]byte, error) {
+	var document any = answer
+	switch {
+	case asEnv:
+		file, err := envfile.Format(answer.Value)
+		if err != nil {
+			return nil, fmt.Errorf("%w; read it with --field, or change it with 'lockstep secret patch'", err)
+		}
+		return file, nil
+	case field != nil:
+		all := fieldsOf(answer.Value)
+		defer all.wipe()
+		value, ok := all[*field]
+		if !ok {
+			return nil, fmt.Errorf("the secret has no field %q; it has %s", *field, all.names())
+		}
+		if s := ""; !a.WantsJSON() && value[0] == '"' && json.Unmarshal(value, &s) == nil {
+			return []byte(s), nil
+		}
+		document = value
+	case !a.WantsJSON():
+		return cli.DocumentBytes(string(answer.Value)), nil
+	}
+	var b bytes.Buffer
+	err := cli.PrintJSON(&b, document)
+	return b.Bytes(), err
+}
+
+// show prints exact bytes for a program, and escapes control characters for a terminal.
+func (a commands) show(content []byte) error {
 	if f, ok := a.Out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		shown = cli.DocumentBytes(s)
+		content = cli.DocumentBytes(string(content))
 	}
-	_, err := a.Out.Write(shown)
+	_, err := a.Out.Write(content)
 	return err
 }

@@ -41,7 +41,7 @@ func (p *plan) warnOfKMIPPorts(w io.Writer) {
 	for _, n := range p.all {
 		switch isNew := p.isNew || slices.Contains(p.unknown, n); {
 		case isNew && n.kmipListen(p.all) == "":
-			fmt.Fprintf(w, "lockstep: %s cannot have port %d for KMIP; to serve that, set kmip_listen in %s\n",
+			fmt.Fprintf(w, "lockstep: %s cannot use port %d for KMIP; to enable it, set kmip_listen in %s\n",
 				n.name, n.kmipPort(), text.ShellWord(p.path(n.name, configFile)))
 		case slices.ContainsFunc(p.unknown, n.losesKMIPPortTo):
 			fmt.Fprintf(w, "lockstep: a new node needs port %d; if that is the kmip_listen of %s, change it first\n",

@@ -54,20 +54,22 @@ func parseNode(arg string) (node, error) {
 	case !ok || addr == "":
 		return node{}, errors.New("write NAME=HOST, such as kms1=kms1.example.com")
 	case !transport.ValidName(name):
-		return node{}, errors.New("a name has 1 to 63 of a-z 0-9 - . and begins and ends with a letter or digit")
+		return node{}, errors.New("a name must have 1 to 63 lowercase letters, digits, hyphens or dots, and must " +
+			"begin and end with a letter or digit")
 	case hasSite && strings.Contains(site, "."): // This is more likely USER@HOST, as for ssh.
-		return node{}, errors.New("write HOST without a user, or HOST@SITE without a dot in SITE")
+		return node{}, errors.New("write HOST without a user name; in HOST@SITE, SITE cannot contain a dot")
 	case hasSite && !transport.ValidName(site):
-		return node{}, errors.New("a site has 1 to 63 of a-z 0-9 - and begins and ends with a letter or digit")
+		return node{}, errors.New("a site must have 1 to 63 lowercase letters, digits or hyphens, and must begin and " +
+			"end with a letter or digit")
 	case name == operatorFolder:
-		return node{}, errors.New("that is the name of the operator's folder; choose another")
+		return node{}, errors.New("this node name is reserved for the operator's folder; choose another")
 	case strings.Contains(addr, "/"):
 		return node{}, errors.New("write HOST or HOST:PORT, not a URL or a network")
 	}
 	n := node{name: name, host: addr, port: defaultPort, site: site}
 	if host, port, err := net.SplitHostPort(addr); err == nil {
 		if n.port, err = strconv.Atoi(port); err != nil || n.port < 1 || n.port > maxPort {
-			return node{}, fmt.Errorf("a port is from 1 to %d", maxPort)
+			return node{}, fmt.Errorf("a port must be from 1 to %d", maxPort)
 		}
 		n.host = host
 	} else if strings.HasPrefix(addr, "[") && strings.HasSuffix(addr, "]") {

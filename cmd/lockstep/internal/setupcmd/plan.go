@@ -67,7 +67,7 @@ func newPlan(dir string, asked []node, hosts []string, maxNodes int) (*plan, err
 		missing = missing || !exists(p.path(n.name))
 	}
 	if len(p.all) > maxNodes {
-		return nil, cli.UsageErrorf("a cluster has at most %d nodes", maxNodes)
+		return nil, cli.UsageErrorf("a cluster can have at most %d nodes", maxNodes)
 	}
 	if err := checkTogether(p.all); err != nil {
 		return nil, cli.AsUsageError(err)
@@ -90,7 +90,7 @@ func (p *plan) found() (err error) {
 	entries, _ := os.ReadDir(p.dir) // The folder need not exist.
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), ".") && exists(p.path(e.Name(), peerCertFile)) {
-			return fmt.Errorf("%s is a node's folder, but %s is missing: put it back, or choose another --out for a "+
+			return fmt.Errorf("%s is a node's folder, but %s is missing: restore it, or choose another --out for a "+
 				"new cluster", p.path(e.Name()), p.path(operatorFolder))
 		}
 	}
@@ -154,16 +154,18 @@ func (p *plan) admit(n node) error {
 	at, folder := slices.IndexFunc(p.all, n.sameName), p.path(n.name)
 	switch {
 	case at >= 0 && p.all[at] != n:
-		return fmt.Errorf("%s has %s already: give a new machine a new name, or choose another --out to start over",
+		return fmt.Errorf("the folder %s already has node %s: use a different name for a new machine, or choose "+
+			"another --out to start over",
 			p.dir, p.all[at])
 	case exists(folder) && (at < 0 || p.isNew):
-		return fmt.Errorf("%s exists already: move it away, or choose another name", folder)
+		return fmt.Errorf("%s already exists: move it, or choose another name", folder)
 	case at < 0:
 		p.all, p.unknown = append(p.all, n), append(p.unknown, n)
 	case exists(folder):
 		for _, file := range nodeFiles {
 			if !exists(filepath.Join(folder, file)) {
-				return fmt.Errorf("%s lacks %s: put it back, or move the folder away to get one with new keys",
+				return fmt.Errorf("%s lacks %s: restore the file, or move the folder away so that setup "+
+					"recreates it with new keys",
 					folder, file)
 			}
 		}
@@ -180,7 +182,8 @@ func (p *plan) addHosts(hosts []string) error {
 		for _, n := range p.asked {
 			file := p.path(n.name, apiCertFile)
 			if exists(file) && !isValidFor(file, p.path(n.name, apiKeyFile), host) {
-				return fmt.Errorf("%s is not overwritten; add the name with 'lockstep cert renew %s --host %s --ca %s'",
+				return fmt.Errorf("certificate %s lacks a host name and is not overwritten; add the name with "+
+					"'lockstep cert renew %s --host %s --ca %s'",
 					file, text.ShellWord(file), host, text.ShellWord(p.path(operatorFolder)))
 			}
 		}
@@ -235,7 +238,7 @@ func readNodes(file string) ([]node, error) {
 	}
 	nodes, err := parseNodes(lines)
 	if err == nil && len(nodes) == 0 {
-		err = errors.New("it lists no node")
+		err = errors.New("it lists no nodes")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)

@@ -34,15 +34,15 @@ func Command(app *cli.App, maxNodes int) *cobra.Command {
 		Use: "setup --out DIR NAME=HOST...", Short: "Write the certificates and configuration of a new cluster",
 		Args: cli.AtLeast("NAME=HOST"),
 		Long: `Writes a folder DIR/NAME for each node, with its config.yaml and certificates, to be copied to
-/etc/lockstep on that node. DIR/operator gets the CA and a profile for the command line, and stays off the nodes. The
-command contacts no machine, and prints the next steps.
+/etc/lockstep on that node. DIR/operator gets the CA and a profile for the command line; do not copy it to the
+nodes. The command contacts no machine, and prints the next steps.
 
-HOST is the DNS name or IP address under which clients and the other nodes reach the node. Clients use port 8200, nodes
-port 8300, Vault's clients port 8400, and KMIP's port 5696. HOST:PORT, or [IPV6]:PORT, chooses PORT, PORT+100, PORT+200
-and PORT+300 instead. Nodes that share a machine keep their data in their own folders.
+HOST is the DNS name or IP address under which clients and the other nodes reach the node. Clients use port
+8200, nodes port 8300, Vault clients port 8400, and KMIP clients port 5696. HOST:PORT, or [IPV6]:PORT, chooses
+PORT, PORT+100, PORT+200 and PORT+300 instead. Nodes that share a machine keep their data in their own folders.
 
 NAME=HOST@SITE gives a node a site. If the cluster begins with three sites or more, every node votes. Otherwise the
-first node's site has the votes, and the nodes elsewhere are replicas.
+nodes at the first node's site vote, and the other nodes are non-voting replicas.
 
 No file is ever overwritten. Run the command again to finish an interrupted run, or with a new NAME to add a node.`,
 		Example: `  lockstep setup --out prod kms1=10.0.0.1 kms2=10.0.0.2 kms3=10.0.0.3
@@ -79,7 +79,7 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 	}
 	f := cmd.Flags()
 	f.StringVar(&dir, "out", "", "folder to write to")
-	f.StringArrayVar(&hosts, "host", nil, "further name of the API, such as a load balancer's; repeatable")
+	f.StringArrayVar(&hosts, "host", nil, "additional API host name, such as a load balancer's; repeatable")
 	return app.OutputFlag(cmd)
 }
 

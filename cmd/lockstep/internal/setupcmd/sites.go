@@ -63,6 +63,6 @@ func (p *plan) printSites(w io.Writer, flag string) {
 		}
 	}
 	if !p.founders[0].hasSite() {
-		fmt.Fprintln(w, "Add the setting site to the first nodes too. Restart and unseal one at a time.")
+		fmt.Fprintln(w, "Add the site setting to the first nodes too. Restart and unseal one at a time.")
 	}
 }

@@ -45,9 +45,9 @@ func (p *plan) printSteps(app *cli.App, r *result) error {
 	} else {
 		p.printStart(&b, p.asked)
 		fmt.Fprintf(&b, `
-Back here, make the key shares and the first access key, which are shown once.
+On this machine, create the key shares and first access key (shown only once).
 You see all shares, unless you add a --recipient for each holder. Unseal three
-times, each time with another share, and take the first backup:
+times, each time with a different share, and take the first backup:
   lockstep operator init --shares 5 --threshold 3 %[1]s
   lockstep operator unseal --cluster %[1]s
   export LOCKSTEP_ACCESS_KEY_ID=... LOCKSTEP_SECRET_ACCESS_KEY=...
@@ -78,8 +78,8 @@ Unset those two variables before you work with another cluster.
 func (p *plan) warnOfMissingHosts(w io.Writer) {
 	for _, n := range p.unknown {
 		for _, host := range p.missingHosts(n) {
-			fmt.Fprintf(w, "lockstep: other nodes have the name %s; if %s needs it too:\n"+
-				"  lockstep cert renew %s --host %s --ca %s\n", cli.Cell(host), n.name,
+			fmt.Fprintf(w, "lockstep: other nodes' certificates have the name %s; if %s needs it too:\n  lockstep "+
+				"cert renew %s --host %s --ca %s\n", cli.Cell(host), n.name,
 				text.ShellWord(p.path(n.name, apiCertFile)), text.ShellWord(cli.Cell(host)),
 				text.ShellWord(p.path(operatorFolder)))
 		}
@@ -92,7 +92,7 @@ func (p *plan) warnOfVaultPorts(w io.Writer) {
 	for _, n := range p.all {
 		switch isNew := p.isNew || slices.Contains(p.unknown, n); {
 		case isNew && n.vaultListen(p.all) == "":
-			fmt.Fprintf(w, "lockstep: %s cannot have port %d for Vault's API; to serve that, set vault_listen in %s\n",
+			fmt.Fprintf(w, "lockstep: %s cannot use port %d for the Vault API; to enable it, set vault_listen in %s\n",
 				n.name, n.port+vaultOffset, text.ShellWord(p.path(n.name, configFile)))
 		case slices.ContainsFunc(p.unknown, n.losesVaultPortTo):
 			fmt.Fprintf(w, "lockstep: a new node needs port %d; if that is the vault_listen of %s, change it first\n",
@@ -112,7 +112,7 @@ func (p *plan) printStart(w io.Writer, nodes []node) {
 		}
 	}
 	if len(alone) > 0 {
-		fmt.Fprintln(w, "\nCopy the package and its folder to each node:")
+		fmt.Fprintln(w, "\nCopy the package and the node's folder to each node:")
 		for _, n := range alone {
 			host := n.host
 			if strings.Contains(host, ":") {
@@ -121,7 +121,7 @@ func (p *plan) printStart(w io.Writer, nodes []node) {
 			fmt.Fprintf(w, "  scp -r lockstep_*.deb %s %s\n", text.ShellWord(p.path(n.name)), text.ShellWord(host+":"))
 		}
 		fmt.Fprintf(w, `
-Start each node, as here for %s:
+Start each node, as shown for %s:
   ssh %s
   sudo apt install ./lockstep_*.deb
   sudo install -b -g lockstep -m 640 %[1]s/* /etc/lockstep

@@ -12,8 +12,8 @@ func TestVaultPort(t *testing.T) {
 	checkPorts(t, "vault_listen", (*plan).warnOfVaultPorts, map[string]string{
 		"a=h b=i:8400":             `^":8400"":8600"$`,
 		"a=localhost b=[::1]:8201": `^"127.0.0.1:8400""\[::1]:8401"$`,
-		"a=h b=h:8400":             `^""":8600"lockstep: a cannot have port 8400 `,
-		"a=h:65400":                `^""lockstep: a cannot have port 65600 `,
+		"a=h b=h:8400":             `^""":8600"lockstep: a cannot use port 8400 `,
+		"a=h:65400":                `^""lockstep: a cannot use port 65600 `,
 		"a=h;b=h:8400":             `^":8400"":8600"lockstep: a new node needs port 8400; .* of a,`,
 	})
 }
@@ -21,8 +21,8 @@ func TestVaultPort(t *testing.T) {
 func TestKMIPPort(t *testing.T) {
 	checkPorts(t, "kmip_listen", (*plan).warnOfKMIPPorts, map[string]string{
 		"a=h b=i c=i:8201":  `^":5696"":5696"":8501"$`,
-		"a=h:9000 b=h:9200": `^""":9500"lockstep: a cannot have port 9300 `,
-		"a=h:65300":         `^""lockstep: a cannot have port 65600 `,
+		"a=h:9000 b=h:9200": `^""":9500"lockstep: a cannot use port 9300 `,
+		"a=h:65300":         `^""lockstep: a cannot use port 65600 `,
 		"a=h:9000;b=h:9300": `^":9300"":9600"lockstep: a new node needs port 9300; .* of a,`,
 	})
 }

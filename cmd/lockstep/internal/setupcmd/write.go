@@ -50,7 +50,7 @@ func (p *plan) write() (*result, error) {
 	defer lock.Close()
 	// Some systems cannot lock a folder. Drafts stay there, because one may belong to a run that is still going.
 	if err := platform.LockFile(lock); errors.Is(err, platform.ErrHeld) {
-		return nil, fmt.Errorf("another 'lockstep setup' is writing to %s: try again when it has ended", p.dir)
+		return nil, fmt.Errorf("another 'lockstep setup' is writing to %s: try again when it has finished", p.dir)
 	} else if err == nil {
 		p.removeDrafts()
 	}

@@ -2,6 +2,7 @@ package statuscmd
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -18,8 +19,12 @@ type Diagnosis struct {
 	Sites    *kms.SitesAnswer  `json:"sites,omitempty"`   // nil without sites, or if they cannot be listed
 	// Hidden describes each check that could not be run, and what that check needs.
 	Hidden []string `json:"hidden"`
+	// Incomplete reports whether Hidden has a check that --production requires.
+	Incomplete bool `json:"-"`
 	// Checklist has the items of the checklist for production that the cluster misses.
 	Checklist []kms.Finding `json:"checklist"`
+	// Recommended is shown only with --production, and never changes the exit status.
+	Recommended []kms.Finding `json:"recommended,omitempty"`
 	// Reminders never change the exit status. OpenItems has the first few, if the caller may list them.
 	Reminders []kms.Finding       `json:"reminders,omitempty"`
 	OpenItems []ceremony.OpenItem `json:"open_items,omitempty"`
@@ -40,68 +45,39 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if err != nil {
 		return nil, err
 	}
-	d := &Diagnosis{Hidden: []string{}}
+	d := &doctor{report: r}
 	if hidden := c.addSites(ctx, r); hidden != "" {
-		d.Hidden = append(d.Hidden, hidden)
+		r.Unchecked = append(r.Unchecked, hidden)
+		d.Incomplete = true
 	}
 	d.Sites = r.Sites
 	r.Judge(time.Now())
-	for _, n := range r.Nodes {
-		if n.Health != nil && n.Sample == nil {
-			d.Hidden = append(d.Hidden, n.Health.Name+": disks, memory, audit trail, certificates and keys: they "+
-				"need the node's metrics_token (--metrics-token, LOCKSTEP_METRICS_TOKEN)")
-		}
-	}
-	if r.Sites != nil && r.Members > len(r.Nodes) {
-		d.Hidden = append(d.Hidden, "disks, memory and certificates of the members that --addr does not name")
-	}
+	d.Incomplete = d.Incomplete || r.Sites != nil && r.Members > len(r.Nodes) ||
+		slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool { return n.Health != nil && n.Sample == nil })
+
+	var blocked error
 	addrs := a.Addrs()
-	if r.ListsSites() {
-		if !r.Writes { // Each further check would wait for a leader in vain.
-			d.Hidden = append(d.Hidden, "votes, audit files, key shares and key policies: no node takes changes")
-			d.setFindings(r.Findings)
-			d.Checklist = missedChecks(r, nil)
-			return d, nil
-		}
+	if r.ListsSites() && r.Writes {
 		addrs = bestAddrs(r)
+	} else if r.ListsSites() { // Each check would wait for a leader in vain.
+		blocked = errors.New("no node accepts writes")
 	}
-	to, err := a.ConnectTo(addrs)
-	if err != nil {
+	if d.client, err = a.ConnectTo(addrs); err != nil {
 		return nil, err
 	}
-	var members []kms.Member
-	if answer, err := to.Members(ctx); err != nil {
-		d.Hidden = append(d.Hidden, "votes, and how many nodes may fail: "+cli.OneLine(err))
-	} else {
-		members = answer.Members
-		r.JudgeUnasked(answer.Members)
-		d.Bearing = r.JudgeMembers(answer.Members)
-		if added, err := to.GetAutoUnseal(ctx); err == nil {
-			r.JudgeUnsealKeys(added.Keys, answer.Members)
-		} else {
-			d.Hidden = append(d.Hidden, "auto-unseal keys that were left behind: "+cli.OneLine(err))
-		}
-		if hidden := judgeTrails(ctx, r, to, answer.Members); hidden != "" {
-			d.Hidden = append(d.Hidden, hidden)
-		}
+	d.runChecks(ctx, blocked)
+	d.Checklist = append(missedChecks(r, d.members), d.Checklist...)
+	if l := r.Level; l == nil {
+		r.Skip("the upgrade level", "no node reports it")
+	} else if l.Held && l.Next != 0 {
+		r.Warn("level", "level %d is held: its features are unavailable", l.Next)
 	}
-	if hidden := judgeShares(ctx, r, to, time.Now()); hidden != "" {
-		d.Hidden = append(d.Hidden, hidden)
-	}
-	d.Hidden = append(d.Hidden, judgeLockedKeys(ctx, r, to)...)
-	root, err := rootInUse(ctx, to, time.Now())
-	if err != nil {
-		d.Hidden = append(d.Hidden, "whether the root's access key is in use: "+cli.OneLine(err))
-	}
-	d.Checklist = append(missedChecks(r, members), root...)
-	if l := r.Level; l != nil && l.Held && l.Next != 0 {
-		r.Warn("level", "level %d is held: what it adds is refused", l.Next)
-	}
-	if d.setFindings(r.Findings); len(d.Reminders) > 0 {
-		// A failure is not added to Hidden, where it would fail --production.
-		if page, err := to.ListOpenItems(ctx, &ceremony.ListOpenItemsRequest{}); err == nil {
+	d.Hidden = append([]string{}, r.Unchecked...)
+	if d.setFindings(r.Findings); len(d.Reminders) > 0 && blocked == nil {
+		// The items only illustrate a reminder, so a failure leaves nothing unchecked.
+		if page, err := d.client.ListOpenItems(ctx, &ceremony.ListOpenItemsRequest{}); err == nil {
 			d.OpenItems = page.Items[:min(len(page.Items), maxOpenItemsNamed)]
 		}
 	}
-	return d, nil
+	return &d.Diagnosis, nil
 }

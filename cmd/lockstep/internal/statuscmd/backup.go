@@ -11,7 +11,7 @@ import (
 func formatBackup(b *ceremony.BackupAnswer, now time.Time) string {
 	switch {
 	case b == nil:
-		return "none by schedule"
+		return "none scheduled"
 	case b.AwaitsRelease && b.Made == nil:
 		return "none until the restore is released"
 	case b.Made == nil:

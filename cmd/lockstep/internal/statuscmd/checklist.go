@@ -20,29 +20,33 @@ const (
 	minOpenFiles   = 16384
 )
 
-// nodeChecks are the items of docs/deploy/checklist.md that a node's metrics answer. A metric that a node lacks, as on
-// an earlier release, counts as fine.
+// nodeChecks are the items of docs/deploy/checklist.md that a node's metrics answer.
 var nodeChecks = []struct {
-	check, text, advice string
-	fails               func(*status.Sample) bool
+	check, metric, text, advice string
+	fails                       func(*status.Sample) bool
 }{
-	{"time_sync", "the clock is over 2 s from the other nodes'", "turn time synchronization on, such as chrony",
+	{"time_sync", "lockstep_clock_offset_seconds",
+		"the clock differs from the other nodes by over 2 s", "turn time synchronization on, such as chrony",
 		func(s *status.Sample) bool { return math.Abs(s.Sum("lockstep_clock_offset_seconds")) > maxClockOffset }},
-	{"swap", "keys may be swapped to disk", "turn swap off, or encrypt it",
+	{"swap", "lockstep_memory_swap_bytes",
+		"keys may be swapped to disk", "turn swap off, or encrypt it",
 		func(s *status.Sample) bool { return s.Sum("lockstep_memory_swap_bytes") > 0 }},
-	{"memory_limit", "there is no memory limit",
+	{"memory_limit", "lockstep_memory_limit_bytes",
+		"there is no memory limit",
 		"set one, such as MemoryMax= in systemd: the node then sheds load instead of being killed",
 		func(s *status.Sample) bool {
 			limit, ok := s.Value("lockstep_memory_limit_bytes")
 			return ok && limit == 0
 		}},
-	{"open_files", "too few files may be open", fmt.Sprintf("allow at least %d (LimitNOFILE=)", minOpenFiles),
+	{"open_files", "process_max_fds",
+		"the open file limit is too low", fmt.Sprintf("allow at least %d (LimitNOFILE=)", minOpenFiles),
 		func(s *status.Sample) bool {
 			limit, ok := s.Value("process_max_fds")
 			return ok && limit < minOpenFiles
 		}},
-	{"audit_copy", "the audit trail goes to files only",
-		"send a copy to another machine: by audit.sinks, unless a log shipper does it",
+	{"audit_copy", "lockstep_audit_sink_healthy",
+		"the audit log goes to files only",
+		"send a copy to another machine with audit.sinks or a log shipper",
 		func(s *status.Sample) bool {
 			sinks, files := 0, 0
 			s.Each("lockstep_audit_sink_healthy", func(m *dto.Metric) {
@@ -61,7 +65,9 @@ func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 	add := func(check, text, advice string) {
 		open = append(open, kms.Finding{Check: check, Text: text, Advice: advice})
 	}
-	if names := votersOnOneMachine(members); len(names) > 0 {
+	if members == nil {
+		r.Skip("whether voters share a machine", "the member list is unavailable")
+	} else if names := votersOnOneMachine(members); len(names) > 0 {
 		add("machines", "voters share a machine: "+strings.Join(names, ", "), "give each voter a machine of its own")
 	}
 	for _, c := range nodeChecks {
@@ -75,6 +81,7 @@ func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 			add(c.check, strings.Join(names, ", ")+": "+c.text, c.advice)
 		}
 	}
+	r.SkipNodes(checklistGap)
 	var unscheduled []string
 	var seal *kms.Finding
 	for _, n := range r.Nodes {
@@ -87,7 +94,7 @@ func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 		if s := n.SealStatus; s != nil && s.Shares > 0 && s.Threshold == s.Shares {
 			seal = &kms.Finding{Check: "spare_shares",
 				Text:   "unsealing needs every key share, so losing one loses all keys",
-				Advice: "make more shares than the threshold: 'lockstep operator rekey --shares 5 --threshold 3'"}
+				Advice: "create more shares than the threshold: 'lockstep operator rekey --shares 5 --threshold 3'"}
 		}
 	}
 	if len(unscheduled) > 0 {
@@ -98,6 +105,17 @@ func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 		open = append(open, *seal)
 	}
 	return open
+}
+
+// checklistGap returns the items of nodeChecks whose metric a node lacks.
+func checklistGap(n *status.Reported) (subject, reason string) {
+	var missing []string
+	for _, c := range nodeChecks {
+		if _, ok := n.Sample.Value(c.metric); !ok && n.Health != nil {
+			missing = append(missing, strings.ReplaceAll(c.check, "_", " "))
+		}
+	}
+	return strings.Join(missing, ", "), "the metrics for these checklist items are unavailable"
 }
 
 // votersOnOneMachine returns the voters whose address is on loopback, or has the same host as another voter's. Voters

@@ -80,7 +80,7 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		if !h.CanServeCrypto || !h.CanWrite {
 			add("%s does not serve (%s)", h.Name, cmp.Or(h.Reason, "no leader"))
 		} else if h.Members == 0 && members == nil {
-			add("%s runs an older release, so this needs an identity that may lockstep:ReadMembers", h.Name)
+			add("%s runs an older release, so this needs the permission lockstep:ReadMembers", h.Name)
 		}
 	}
 	voting := 0
@@ -100,12 +100,12 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 	case len(heard) == 0:
 		add("no node answers")
 	case len(heard) < count:
-		add("only %d of %d members answer; if others run, give their addresses too",
+		add("only %d of %d members answer; if other nodes are running, give their addresses too",
 			len(heard), count)
 	case voting < voters:
 		add("only %d of %d voters vote", voting, voters)
 	case voters < 3:
-		add("with fewer than three voters, changes stop while one is away")
+		add("with fewer than three voters, writes fail while any voter is down")
 	}
 	return reasons
 }

@@ -2,10 +2,10 @@ package statuscmd
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -30,24 +30,23 @@ func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) 
 	return all, nil
 }
 
-// judgeLockedKeys warns about keys that nobody can manage, and returns the checks that it could not run.
-func judgeLockedKeys(ctx context.Context, r *status.Report, c *client.Client) (hidden []string) {
+// judgeLockedKeys warns about keys that nobody can manage.
+func judgeLockedKeys(ctx context.Context, d *doctor) error {
+	r := d.report
 	ctx, cancel := context.WithTimeout(ctx, lockedKeysTimeout)
 	defer cancel()
-	all, err := LockedKeys(ctx, c)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		hidden = append(hidden,
-			"whether every key can be managed: that takes longer; run 'lockstep operator locked-keys'")
-	case err != nil:
-		hidden = append(hidden, "whether every key can be managed: "+cli.OneLine(err))
+	all, err := LockedKeys(ctx, d.client)
+	if err != nil && ctx.Err() != nil {
+		err = errors.New("the check timed out; run 'lockstep operator locked-keys'")
 	}
 	tell := func(lock kms.Lock, which string) {
 		switch lock {
 		case kms.LockLater:
 			r.Warn("key_locking", "once a date in the key policy has passed, nobody can manage %s", which)
 		case kms.LockConditional:
-			hidden = append(hidden, "whether anybody has the address, tag or session that it takes to manage "+which)
+			r.Skip("whether anybody has the address, tag or session required to manage "+which,
+				"the key policy has conditions")
+			d.Incomplete = true
 		default:
 			r.Warn("key_locked", "nobody can manage %s", which)
 		}
@@ -68,5 +67,5 @@ func judgeLockedKeys(ctx context.Context, r *status.Report, c *client.Client) (h
 			tell(lock, text.Count(more, "more key")+", which 'lockstep operator locked-keys' lists")
 		}
 	}
-	return hidden
+	return err
 }

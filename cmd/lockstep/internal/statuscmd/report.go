@@ -16,9 +16,10 @@ import (
 // ReportCommand returns the 'operator report' command, in which one node collects the status of all nodes.
 func ReportCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{Use: "report",
-		Short: "Show all nodes and the last hour, as one node collects them",
-		Long: `Has one node ask all others, and judges them as 'lockstep status' does. It needs an identity of the operator account
-and an unsealed node, but neither every address nor the metrics_token. With -o json it has the last hour by the minute.`,
+		Short: "Show the status of all nodes and the last hour of activity",
+		Long: `Collects the status of all nodes through one unsealed node, and runs the same checks as
+'lockstep status'. It needs credentials in the operator account, but only one address and no metrics_token. With
+-o json, the output includes per-minute data for the last hour.`,
 		Example: "  lockstep operator report\n  lockstep operator report -o json"})
 	return cli.Command(a, cmd, cli.NewOperation(kms.OpGetClusterStatus,
 		cli.NoRequest((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.ArgsInto(), printClusterStatus)
@@ -41,5 +42,8 @@ func printClusterStatus(w io.Writer, s *kms.ClusterStatusAnswer) {
 	AppendSites(w, s.Sites)
 	for _, f := range s.Findings {
 		fmt.Fprintf(w, "\n! %s\n  %s\n", f.Text, f.Advice)
+	}
+	for _, gap := range s.Unchecked {
+		fmt.Fprintf(w, "? not checked: %s\n", gap)
 	}
 }

@@ -6,29 +6,32 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// rootInUse returns an item of the checklist if the root of the caller's account is in daily use. Work on identities
+const rootKeyCheck = "use of the root access key"
+
+// judgeRootKey adds an item to the checklist if the root of the caller's account is in daily use. Work on identities
 // does not count, because that is how the root makes its successor.
-func rootInUse(ctx context.Context, to *client.Client, now time.Time) ([]kms.Finding, error) {
-	item := func(text string) []kms.Finding {
-		return []kms.Finding{{Check: "root_key", Text: "the root's access key is in use: " + text,
-			Advice: "put it away, and work as a user: " +
-				"'lockstep user create admin --policy LockstepAdministrator --access-key'"}}
+func judgeRootKey(ctx context.Context, d *doctor) error {
+	item := func(text string) {
+		d.Checklist = append(d.Checklist, kms.Finding{Check: "root_key",
+			Text: "the root access key is in use: " + text,
+			Advice: "store it safely, and work as a user: " +
+				"'lockstep user create admin --policy LockstepAdministrator --access-key'"})
 	}
-	who, err := to.GetCallerIdentity(ctx)
+	who, err := d.client.GetCallerIdentity(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if strings.HasSuffix(who.ARN, ":root") {
-		return item("this command has it"), nil
+		item("this command uses it")
+		return nil
 	}
-	found, err := to.LookupEvents(ctx, &kms.LookupEventsRequest{Principal: who.Account, Limit: 200,
-		StartTime: now.Add(-day).UTC().Format(time.RFC3339)})
+	found, err := d.client.LookupEvents(ctx, &kms.LookupEventsRequest{Principal: who.Account, Limit: 200,
+		StartTime: time.Now().Add(-day).UTC().Format(time.RFC3339)})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, line := range found.Events {
 		var e struct{ EventName, SourceIPAddress, ErrorCode string }
@@ -37,8 +40,12 @@ func rootInUse(ctx context.Context, to *client.Client, now time.Time) ([]kms.Fin
 		}
 		op, known := kms.OperationByName(e.EventName)
 		if known && (op.Used || op.Mutates) && op.Resource != kms.ResourceIdentity {
-			return item(e.SourceIPAddress + " called " + op.Name + " with it in the last 24 hours"), nil
+			item(e.SourceIPAddress + " called " + op.Name + " with it in the last 24 hours")
+			return nil
 		}
 	}
-	return nil, nil
+	if found.SilentNodes > 0 || found.NextMarker != "" {
+		d.report.Skip(rootKeyCheck, "only part of the last 24 hours of the audit log was searched")
+	}
+	return nil
 }

@@ -23,10 +23,11 @@ const siteHealthTimeout = 3 * time.Second
 func SitesCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show the sites, and how far each is behind", Args: cobra.NoArgs,
-		Long: `Shows each site's nodes and votes, how far it is behind the leader, and its bound: how long it serves
-while it is cut off. It says which site the majority depends on, and what needs doing.
+		Long: `Shows each site's nodes and votes, how far it is behind the leader, and its revocation bound: how
+long it serves while it is cut off. It says which site the majority depends on, and what action is needed.
 
-It also works at a site that is cut off, until the bound ends. After that, use 'lockstep status'.`,
+It also works at a site that is cut off, until the site's revocation bound has passed. After that, use
+'lockstep status'.`,
 		Example: "  lockstep operator site status\n  lockstep operator site status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r := new(status.Report)
@@ -34,7 +35,7 @@ It also works at a site that is cut off, until the bound ends. After that, use '
 				return err
 			}
 			if err := fetchSites(cmd.Context(), a, r); cli.IsTransient(err) {
-				return fmt.Errorf("no node can list the sites; 'lockstep doctor' says what to do: %w", err)
+				return fmt.Errorf("no node can list the sites; run 'lockstep doctor' for advice: %w", err)
 			} else if err != nil {
 				return err
 			}
@@ -67,11 +68,11 @@ func printSiteStatus(w io.Writer, r *status.Report) {
 	switch {
 	case status.HasNamedSites(r.Sites):
 	case r.HasSites():
-		fmt.Fprintln(w, "A node's site counts once it has joined, and from level 3 on: see\n"+
+		fmt.Fprintln(w, "A node's site is listed once the node has joined, at level 3 or later: see\n"+
 			"'lockstep operator status' and 'lockstep operator level'.")
 		return
 	default:
-		fmt.Fprintln(w, "No node has a site. Give each node the setting site, and restart one at a time.")
+		fmt.Fprintln(w, "No node has a site. Give each node a site setting, and restart one at a time.")
 		return
 	}
 	PrintSites(w, r.Sites)

@@ -21,12 +21,12 @@ import (
 
 func (c *commands) status() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the cluster at a glance, and what is wrong with it", Args: cobra.NoArgs,
-		Long: `Shows each node's role, health, lease, lag, audit trail, disks, keys and backups, and warns about problems.
-Health needs no identity. The details from metrics need the nodes' metrics_token, except on development nodes.
-With an identity that may list the members, it also warns of those whose address was not given, and shows the sites.
-Exit status 1 when no node can serve cryptography. For just health and unseal progress, use
-'lockstep operator status'.`,
+		Use: "status", Short: "Show the cluster's status and any problems", Args: cobra.NoArgs,
+		Long: `Shows each node's role, health, lease, lag, audit log, disks, keys and backups, and warns about
+problems. The lease is how long a node may still serve without the leader. Health checks need no credentials. The
+details from metrics need the nodes' metrics_token, except on development nodes. With permission to list the
+members, the command also warns about members whose address was not given, and shows the sites. Exit status 1 when
+no node can serve cryptographic requests. For just health and unseal progress, use 'lockstep operator status'.`,
 		Example: "  lockstep status\n  LOCKSTEP_METRICS_TOKEN=... lockstep status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := c.collectReport(cmd.Context())
@@ -41,7 +41,7 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 			err = c.Print(r, func(w io.Writer) {
 				printReport(w, r)
 				if hidden != "" {
-					fmt.Fprintf(w, "\n? not looked at: %s\n", hidden)
+					fmt.Fprintf(w, "\n? not checked: %s\n", hidden)
 				}
 				if members == nil && r.Sites == nil && r.Members == 0 {
 					fmt.Fprint(w, "\n"+membersUnknownNote)
@@ -51,7 +51,7 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 				return err
 			}
 			if !r.Serves {
-				return errors.New("no node can serve cryptography")
+				return errors.New("no node can serve cryptographic requests")
 			}
 			return nil
 		},
@@ -71,7 +71,7 @@ const membersTimeout = 8 * time.Second
 // sends no request: the request would be refused, and each refusal is recorded in the audit trail.
 func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	cfg, err := c.ClientConfig()
-	if err != nil || cfg.AccessKeyID == "" && len(cfg.TLS.Certificates) == 0 {
+	if err != nil || cfg.AccessKeyID == "" && cfg.Session == nil && len(cfg.TLS.Certificates) == 0 {
 		return nil
 	}
 	var unsealed []string
@@ -101,8 +101,13 @@ func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 	nodes, err := queryAll(c.App, func(to *client.Client, addr string) *status.Reported {
 		n := &status.Reported{Node: queryNode(ctx, c.App, to, addr)}
 		if n.Health != nil { // Do not wait a second time for a node that does not respond.
-			// The error is ignored, because printReport prints a note if a node's metrics are missing.
-			n.Sample, _ = c.fetchMetrics(ctx, to)
+			var err error
+			n.Sample, err = c.fetchMetrics(ctx, to)
+			if code := kms.CodeOf(err); code == kms.CodeUnauthenticated || code == kms.CodeNotFound {
+				n.SampleError = "the metrics need the node's metrics_token (--metrics-token, LOCKSTEP_METRICS_TOKEN)"
+			} else if err != nil {
+				n.SampleError = cli.OneLine(err)
+			}
 			n.Metrics = status.Summarize(n.Sample)
 		}
 		return n
@@ -113,12 +118,12 @@ func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 }
 
 func printReport(w io.Writer, r *status.Report) {
-	state := "serves no cryptography"
+	state := "not serving requests"
 	switch {
 	case r.Serves && r.Writes:
-		state = "serves cryptography and takes changes"
+		state = "serving requests and accepting writes"
 	case r.Serves:
-		state = "serves cryptography, takes no changes"
+		state = "serving requests, but not accepting writes"
 	}
 	cli.Row(w, "CLUSTER", state)
 	cli.Row(w, "LEADER", r.Leader)
@@ -131,7 +136,7 @@ func printReport(w io.Writer, r *status.Report) {
 		cli.Row(w, "KEYS", strings.TrimSuffix(fmt.Sprintf("%d (%s)", total, strings.Join(parts, ", ")), " ()"))
 	}
 	if r.OldKeys > 0 {
-		cli.Row(w, "REKEY", fmt.Sprintf("%s %s still to be sealed anew", text.Count(r.OldKeys, "record"),
+		cli.Row(w, "REKEY", fmt.Sprintf("%s %s still to be re-encrypted", text.Count(r.OldKeys, "record"),
 			text.Plural(r.OldKeys, "is", "are")))
 	}
 	if l := r.Level; l != nil && l.Next != 0 {
@@ -140,6 +145,9 @@ func printReport(w io.Writer, r *status.Report) {
 		cli.Row(w, "LEVEL", l.Taken)
 	}
 	cli.Row(w, "BACKUP", formatBackup(r.Backup, time.Now()))
+	if a := r.Approvals; a != nil {
+		cli.Row(w, "APPROVALS", fmt.Sprintf("%d of %d approvers must sign", a.Required, a.Approvers))
+	}
 	if text := r.Unsealing(); text != "" {
 		cli.Row(w, "AUTO-UNSEAL", text)
 	}
@@ -172,8 +180,8 @@ func printReport(w io.Writer, r *status.Report) {
 		}
 	}
 	if hidden {
-		fmt.Fprint(w, "\nLeases, audit trail and keys come from the nodes' metrics, which need their metrics_token "+
-			"(--metrics-token, LOCKSTEP_METRICS_TOKEN).\n")
+		fmt.Fprint(w, "\nLeases, audit log, keys and approvals come from the nodes' metrics, which need their "+
+			"metrics_token (--metrics-token, LOCKSTEP_METRICS_TOKEN).\n")
 	}
 }
 

@@ -102,25 +102,33 @@ func TestWarnings(t *testing.T) {
 		"reason":      {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
 		"warned":      {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
 		"warned once": {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *status.Node) { n.Health.Warning = "the peer certificate ends" }, "node-0: the peer certificate ends"},
-		"no changes":  {change: func(n *status.Node) { n.Health.CanWrite = false }, want: "no node takes changes"},
+		"no changes":  {change: func(n *status.Node) { n.Health.CanWrite = false }, want: "no node accepts writes"},
 		"no backup":   {change: func(n *status.Node) { n.Health.Backup = &ceremony.BackupAnswer{OverdueSeconds: 7200} }, want: "node-0: a backup is overdue by 2h0m0s"},
 		"backup fails": {change: func(n *status.Node) {
 			n.Health.Backup = &ceremony.BackupAnswer{OverdueSeconds: 7200, Failure: "no space"}
 		}, want: "node-0: the last backup failed: no space"},
-		"provider":       {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealFailing }, want: "node-0 cannot unseal by itself: its provider fails"},
-		"cycle":          {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealCycle }, want: "node-0 is unsealed by a cluster that this one unseals"},
-		"provider's key": {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealMissing }, want: "node-0 cannot unseal by itself: the cluster has no key of its provider"},
-		"members":        {"lockstep_members 1", "lockstep_members 2", nil, "node-0 hears of 1 of 2 members only"},
-		"lease":          {"seconds 59.5", "seconds 29", nil, "node-0 stops serving cryptography in 29 s"},
-		"sink":           {`healthy{sink="file"} 1`, `healthy{sink="file"} 0`, nil, "the audit sink file takes no records"},
-		"stuck":          {`trouble{sink="file"} 0`, `trouble{sink="file"} 1`, nil, "files of the audit sink file cannot be synced, rotated, compressed or removed"},
-		"missed":         {`total{sink="file"} 0`, `total{sink="file"} 3`, nil, "the audit sink file has missed 3 records"},
-		"disk":           {`directory="data"} 5e10`, `directory="data"} 9e9`, nil, "9.0 GB are free for the data directory"},
-		"disk fills":     {`directory="data"} 1e6`, `directory="data"} 3e5`, nil, "node-0: the disk of the data directory is full in 3.5 days at the present pace"},
-		"certificate":    {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, nil, "the peer certificate ends in 10 days"},
-		"overdue":        {`"RotateKey"} 3600`, `"RotateKey"} 7200`, nil, "RotateKey is overdue by 2h0m0s"},
-		"to be deleted":  {`"k"} 1.79999e9`, `"k"} 1.7999994e9`, nil, "key k is to be deleted and was asked for on node-0 10 minutes ago"},
-		"unreadable":     {"unreadable_records 0", "unreadable_records 4", nil, "node-0: 4 records do not open"},
+		"provider": {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealFailing },
+			want: "node-0 cannot unseal automatically: its provider is failing"},
+		"cycle": {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealCycle },
+			want: "node-0 is unsealed by a cluster that this cluster unseals"},
+		"provider's key": {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealMissing },
+			want: "node-0 cannot unseal automatically: the cluster has no key for its provider"},
+		"members": {"lockstep_members 1", "lockstep_members 2", nil,
+			"node-0 is in contact with only 1 of 2 members"},
+		"lease": {"seconds 59.5", "seconds 29", nil, "node-0 stops serving requests in 29 s"},
+		"sink": {`healthy{sink="file"} 1`, `healthy{sink="file"} 0`, nil,
+			"the audit sink file is not accepting records"},
+		"stuck":  {`trouble{sink="file"} 0`, `trouble{sink="file"} 1`, nil, "files of the audit sink file cannot be synced, rotated, compressed or removed"},
+		"missed": {`total{sink="file"} 0`, `total{sink="file"} 3`, nil, "the audit sink file has missed 3 records"},
+		"disk":   {`directory="data"} 5e10`, `directory="data"} 9e9`, nil, "9.0 GB are free for the data directory"},
+		"disk fills": {`directory="data"} 1e6`, `directory="data"} 3e5`, nil,
+			"node-0: the disk of the data directory will be full in 3.5 days at the current rate"},
+		"certificate": {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, nil, "the peer certificate expires in 10 days"},
+		"overdue":     {`"RotateKey"} 3600`, `"RotateKey"} 7200`, nil, "RotateKey is overdue by 2h0m0s"},
+		"to be deleted": {`"k"} 1.79999e9`, `"k"} 1.7999994e9`, nil,
+			"key k is pending deletion but was requested on node-0 10 minutes ago"},
+		"unreadable": {"unreadable_records 0", "unreadable_records 4", nil,
+			"node-0: 4 records cannot be decrypted"},
 	} {
 		r := judged(t, strings.Replace(healthyMetrics, tt.old, tt.new, 1), tt.change)
 		if tt.old != "" && !strings.Contains(healthyMetrics, tt.old) {
@@ -165,7 +173,8 @@ func TestWarningsOfManyNodes(t *testing.T) {
 	r.Nodes[1].Health.Version = "v2"
 	r.Nodes[0].Health.AppliedIndex, r.Nodes[1].Health.AppliedIndex = 5000, 3999
 	r.Judge(testNow)
-	want := []string{"node-1 is 1001 entries behind", "more than one node says that it leads: node-0, node-1", "the nodes have different versions: v1, v2"}
+	want := []string{"node-1 is 1001 entries behind", "more than one node claims to be the leader: node-0, node-1",
+		"the nodes have different versions: v1, v2"}
 	if !slices.Equal(r.Warnings, want) {
 		t.Errorf("%q", r.Warnings)
 	}
@@ -209,8 +218,8 @@ func TestStatusTable(t *testing.T) {
 	}))
 	for _, want := range []string{"LEVEL\t1\nNEXT LEVEL\t2\nTAKEN FROM\t2",
 		"Z\nREASON\ttime\nGOING BACK\tis possible\n",
-		"serves cryptography and takes changes", "LEADER\tnode-0", "6 (1 Disabled, 5 Enabled)",
-		"AUTO-UNSEAL\tready on 1 of 1 node\n", "REKEY\t7 records are still to be sealed anew\n",
+		"serving requests and accepting writes", "LEADER\tnode-0", "6 (1 Disabled, 5 Enabled)",
+		"AUTO-UNSEAL\tready on 1 of 1 node\n", "REKEY\t7 records are still to be re-encrypted\n",
 		"node-0\thttp://node-0\tunsealed\tyes\tyes\tyes\t59.5s\t0.0s\t0\tok\t12 days\tv1"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%q lacks %q", b.String(), want)
@@ -227,7 +236,7 @@ func TestStatusTable(t *testing.T) {
 	}
 	b.Reset()
 	printReport(&b, judged(t, "", func(n *status.Node) { n.Health.CanServeCrypto, n.Health.CanWrite = false, false }))
-	if !strings.Contains(b.String(), "serves no cryptography") || !strings.Contains(b.String(), "metrics_token") {
+	if !strings.Contains(b.String(), "not serving requests") || !strings.Contains(b.String(), "metrics_token") {
 		t.Errorf("%s", b.String())
 	}
 }
@@ -244,7 +253,7 @@ func TestNewestBackup(t *testing.T) {
 		n.Health.Backup = b
 		r.Nodes = append(r.Nodes, n)
 	}
-	if got := formatBackup(r.Backup, testNow); got != "none by schedule" {
+	if got := formatBackup(r.Backup, testNow); got != "none scheduled" {
 		t.Errorf("%s", got)
 	}
 	r.Judge(testNow)
@@ -260,11 +269,11 @@ func TestBears(t *testing.T) {
 	five := []kms.Member{member("a", true, true), member("b", true, true), member("c", true, true), member("d", true, true), member("e", true, true), member("f", false, true)}
 	three := []kms.Member{member("a", true, true), member("b", true, true), member("c", true, false)}
 	for want, b := range map[string]status.Tolerance{
-		"5 nodes vote: 2 nodes may fail.":                                        status.FaultTolerance(five, ""),
-		"4 nodes vote: 1 node may fail.":                                         status.FaultTolerance(five, "a"),
-		"3 nodes vote, 2 of them healthy: no node may fail.":                     status.FaultTolerance(three, ""),
-		"2 nodes vote, 1 of them healthy: no majority, so nobody takes changes.": status.FaultTolerance(three, "a"),
-		"1 node votes: no node may fail.":                                        status.FaultTolerance(three[:1], ""),
+		"5 nodes vote: 2 nodes may fail.":                               status.FaultTolerance(five, ""),
+		"4 nodes vote: 1 node may fail.":                                status.FaultTolerance(five, "a"),
+		"3 nodes vote, 2 of them healthy: no node may fail.":            status.FaultTolerance(three, ""),
+		"2 nodes vote, 1 of them healthy: no majority, so writes fail.": status.FaultTolerance(three, "a"),
+		"1 node votes: no node may fail.":                               status.FaultTolerance(three[:1], ""),
 	} {
 		if b.String() != want {
 			t.Errorf("%q, want %q", b, want)
@@ -272,12 +281,15 @@ func TestBears(t *testing.T) {
 	}
 	r := &status.Report{}
 	r.JudgeMembers([]kms.Member{member("a", true, true), member("b", false, true), {Name: "c", Demoted: true}})
-	if want := []string{"b has no vote yet", "c has no vote: an operator took it", "1 node votes: no node may fail"}; !slices.Equal(r.Warnings, want) || !strings.HasSuffix(r.Findings[1].Advice, "'lockstep operator promote c'") {
+	if want := []string{"b has no vote yet", "c has no vote: an operator demoted it",
+		"1 node votes: no node may fail"}; !slices.Equal(r.Warnings, want) ||
+		!strings.HasSuffix(r.Findings[1].Advice, "'lockstep operator promote c'") {
 		t.Errorf("%+v", r.Findings)
 	}
 	r = &status.Report{}
 	r.JudgeMembers([]kms.Member{member("a", true, true), member("b", true, true), {Name: "c", Replica: true, Voter: true, Healthy: true}, {Name: "d", Replica: true}})
-	if !slices.Equal(r.Warnings, []string{"c is set to be a replica, but still votes"}) || !strings.Contains(r.Findings[0].Advice, "restart c without") {
+	if !slices.Equal(r.Warnings, []string{"c is configured as a replica, but still votes"}) ||
+		!strings.Contains(r.Findings[0].Advice, "restart c without") {
 		t.Errorf("%+v", r.Findings)
 	}
 }

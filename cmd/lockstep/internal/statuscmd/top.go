@@ -31,7 +31,7 @@ func (c *commands) top() *cobra.Command {
 	var interval time.Duration
 	var once bool
 	cmd := &cobra.Command{
-		Use: "top", Short: "Show what each node does, live", Args: cobra.NoArgs,
+		Use: "top", Short: "Show live activity on each node", Args: cobra.NoArgs,
 		Long: `Polls every node's metrics and shows requests, errors and failures (server-side errors) per second, the
 latency of successful requests, CPU use and node state. On a terminal the table refreshes until you press q.
 Otherwise tables are printed one after another, or one object per line with -o json. It needs the nodes'
@@ -39,7 +39,7 @@ metrics_token, except on development nodes.`,
 		Example: "  lockstep top\n  lockstep top --once --interval 5s\n  lockstep top -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < shortestInterval {
-				return cli.UsageErrorf("--interval is at least %s", shortestInterval)
+				return cli.UsageErrorf("--interval must be at least %s", shortestInterval)
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()

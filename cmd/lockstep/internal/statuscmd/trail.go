@@ -3,13 +3,14 @@ package statuscmd
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -20,10 +21,11 @@ const (
 )
 
 // judgeTrails warns if healthy nodes cannot search their whole audit trail, for example because a rotated file is
-// damaged. If the check cannot be run, it returns the reason.
-func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, members []kms.Member) (hidden string) {
+// damaged.
+func judgeTrails(ctx context.Context, d *doctor) error {
+	r, to := d.report, d.client
 	away, gone := 0, 0
-	for _, m := range members {
+	for _, m := range d.members {
 		if !m.Healthy || m.Sealed {
 			away++
 		}
@@ -34,40 +36,50 @@ func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, membe
 		}
 	}
 	away = max(away, gone) // Use the higher count, because the member list may still show a failed node as healthy.
+	if away > 0 {
+		r.Skip("the audit files of "+text.Count(away, "node"), "down or sealed")
+	}
 	silent := 0
 	for range 2 { // Try twice, because a busy node may respond late once.
 		found, err := to.LookupEvents(ctx, &kms.LookupEventsRequest{Limit: 1})
 		if err != nil {
-			return "whether the audit files can be read: " + cli.OneLine(err)
+			return err
 		}
 		if silent = found.SilentNodes - away; silent <= 0 {
-			return ""
+			return nil
 		}
 	}
 	r.Warn("audit_unreadable", "nodes that cannot read all of their audit files: %d", silent)
-	return ""
+	return nil
 }
 
 // shareEvents lists the audit events of the operations that need valid key shares. A successful event proves that
 // somebody still had a share at that time.
 var shareEvents = []string{"SubmitUnsealShare", "CreateRootAccessKey", kms.OpRekeyFinish.Name, kms.OpAddAutoUnseal.Name}
 
-// judgeShares warns if nobody has submitted a key share for a year, because it is then unknown whether the holders
-// still have their shares. If the check cannot be run, it returns the reason.
-func judgeShares(ctx context.Context, r *status.Report, to *client.Client, now time.Time) (hidden string) {
-	if s, err := to.RekeyStatus(ctx); err == nil && s.Pending != nil && len(s.Pending.Missing) > 0 &&
-		now.Sub(s.Pending.CreatedAt) > rekeyWarnAfter {
+// judgeRekey warns if a rekey has been waiting for its new shares for long.
+func judgeRekey(ctx context.Context, r *status.Report, to *client.Client) error {
+	s, err := to.RekeyStatus(ctx)
+	if err == nil && s.Pending != nil && len(s.Pending.Missing) > 0 &&
+		time.Since(s.Pending.CreatedAt) > rekeyWarnAfter {
 		missing := make([]string, len(s.Pending.Missing))
 		for i, n := range s.Pending.Missing {
 			missing[i] = strconv.Itoa(n)
 		}
-		r.Warn("rekey", "a rekey is under way since %s, and nobody has proven share %s", s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
+		r.Warn("rekey", "a rekey has been in progress since %s, and nobody has proven share %s",
+			s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
 	}
+	return err
+}
+
+// judgeShares warns if nobody has submitted a key share for a year, because it is then unknown whether the holders
+// still have their shares.
+func judgeShares(ctx context.Context, r *status.Report, to *client.Client) error {
 	var last time.Time
 	for _, event := range shareEvents {
 		found, err := to.LookupEvents(ctx, &kms.LookupEventsRequest{EventName: event, Limit: 50})
 		if err != nil {
-			return "whether the key shares are there: " + cli.OneLine(err)
+			return err
 		}
 		for _, line := range found.Events { // Events are listed newest first.
 			var e struct {
@@ -84,9 +96,9 @@ func judgeShares(ctx context.Context, r *status.Report, to *client.Client, now t
 	}
 	switch {
 	case last.IsZero():
-		return "whether the key shares are there: this identity sees no record of one that was given"
-	case now.Sub(last) > year:
-		r.Warn("shares", "nobody has given a key share since %s", last.Format(time.DateOnly))
+		return errors.New("no record of a submitted share is visible to this identity")
+	case time.Since(last) > year:
+		r.Warn("shares", "nobody has submitted a key share since %s", last.Format(time.DateOnly))
 	}
-	return ""
+	return nil
 }

@@ -61,7 +61,7 @@ func (v *volume) isBound(ctx context.Context, h *header, arn string) (bool, erro
 				return false, err
 			}
 			if len(t.Keyslots) > 0 {
-				fmt.Fprintf(v.app.Err, "token %s is left as it is: %s\n", t.id, cli.OneLine(err))
+				fmt.Fprintf(v.app.Err, "token %s was not changed: %s\n", t.id, cli.OneLine(err))
 			}
 			continue
 		}
@@ -108,7 +108,7 @@ func (v *volume) addBinding(ctx context.Context, next *dataKey, keyFile string) 
 		if keyFile != "" && bytes.HasSuffix(existing, []byte("\n")) {
 			return fmt.Errorf("the key file does not open %s; its final newline counts as a part of the key", v.path)
 		}
-		return fmt.Errorf("the passphrase does not open %s, which was left as it is", v.path)
+		return fmt.Errorf("the passphrase does not open %s, which was not changed", v.path)
 	}
 	if err := v.removePlans(); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (v *volume) addBinding(ctx context.Context, next *dataKey, keyFile string) 
 	}
 	next.slot, next.Keyslots = slot, []string{slot}
 	if _, err := v.addDataKey(ctx, existing, next); err != nil {
-		return fmt.Errorf("binding did not finish; the volume opens as before, so run it again: %w", err)
+		return fmt.Errorf("binding did not finish; the volume opens as before, so run the command again: %w", err)
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func (v *volume) readPassphrase(keyFile string) (secret.Bytes, error) {
 	defer buffer[:n].Wipe()
 	switch {
 	case err == nil:
-		return nil, fmt.Errorf("a key file has at most %d MiB", maxKeyFileBytes>>20)
+		return nil, fmt.Errorf("a key file can be at most %d MiB", maxKeyFileBytes>>20)
 	case errors.Is(err, io.EOF):
 		return nil, errors.New("no passphrase was given: type it at a terminal, or name a file with --key-file")
 	case !errors.Is(err, io.ErrUnexpectedEOF):

@@ -164,7 +164,8 @@ func (d *device) checkFormattable(overwrite bool) error {
 			if bytes.HasPrefix(block, []byte("LUKS\xba\xbe")) {
 				what = "is already an encrypted volume ('lockstep volume bind' adds a key to one)"
 			}
-			return fmt.Errorf("%s %s, and was left as it is; --overwrite would destroy its contents for good", d.path, what)
+			return fmt.Errorf("%s %s, and was not changed; --overwrite would destroy its contents permanently",
+				d.path, what)
 		}
 	}
 	return nil

@@ -60,7 +60,7 @@ func parseMetadata(metadata []byte) (*header, error) {
 		case t.Type != tokenType:
 			continue
 		case t.Version > tokenVersion:
-			h.tokenErr = fmt.Errorf("token %s was written by a newer release of lockstep: use that one", id)
+			h.tokenErr = fmt.Errorf("token %s was written by a newer release of lockstep: use that release", id)
 		case err != nil || t.Version != tokenVersion || t.KeyID == "" || t.Volume == "" || len(t.Ciphertext) == 0:
 			h.tokenErr = fmt.Errorf("token %s is damaged", id)
 		default:

@@ -38,9 +38,9 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	defer old.passphrase.Wipe()
 	other := slices.IndexFunc(h.tokens, func(t *token) bool { return t.KeyID != old.KeyID })
 	if key == "" && other >= 0 {
-		return nil, fmt.Errorf("%s has data keys under %s, which opens it, and under %s, from an interrupted move or "+
-			"a second bind: say with --key which one it should have. That removes the other's key slot, even if "+
-			"that key is only disabled or belongs to another cluster", v.path, old.KeyID, h.tokens[other].KeyID)
+		return nil, fmt.Errorf("%s has data keys under both %s (which opens it) and %s. The cause is an interrupted "+
+			"rotation or a second bind: choose the key to keep with --key. The other key's slot is then removed, "+
+			"even if that key is only disabled or belongs to another cluster", v.path, old.KeyID, h.tokens[other].KeyID)
 	}
 	// A failed rotation may have left a token for a slot that it never added. Remove such tokens, so that repeated
 	// failures do not fill the header.
@@ -61,7 +61,8 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	}
 	defer next.passphrase.Wipe()
 	if err := v.replaceDataKey(ctx, old, next); err != nil {
-		return nil, fmt.Errorf("the rotation did not finish; keep the old key enabled and run it again: %w", err)
+		return nil, fmt.Errorf("the rotation did not finish; keep the old key enabled and run the command again: %w",
+			err)
 	}
 	return v.report(h, next.KeyID, "rotated"), nil
 }
@@ -124,7 +125,8 @@ func (v *volume) slotHoldsKeyOf(ctx context.Context, t *token, slot string) (boo
 	passphrase, err := v.decrypt(ctx, t, "")
 	if err != nil {
 		if slices.Equal(t.Keyslots, []string{slot}) && !cli.IsTransient(err) && ctx.Err() == nil {
-			fmt.Fprintf(v.app.Err, "removing key slot %s untested: %s cannot be used\n", slot, cli.Cell(t.KeyID))
+			fmt.Fprintf(v.app.Err, "removing key slot %s without testing it: key %s cannot be "+
+				"used\n", slot, cli.Cell(t.KeyID))
 			return true, nil // The cluster refuses to decrypt t, so the slot cannot be tested. Trust the header.
 		}
 		return false, fmt.Errorf("cannot tell whether key slot %s belongs to the leftover token %s: %w", slot, t.id, err)
@@ -132,7 +134,7 @@ func (v *volume) slotHoldsKeyOf(ctx context.Context, t *token, slot string) (boo
 	defer passphrase.Wipe()
 	fits, err := v.opensSlot(slot, passphrase)
 	if !fits && err == nil {
-		fmt.Fprintf(v.app.Err, "key slot %s holds no data key of Lockstep's and was kept\n", slot)
+		fmt.Fprintf(v.app.Err, "key slot %s holds no Lockstep data key and was kept\n", slot)
 	}
 	return fits, err
 }

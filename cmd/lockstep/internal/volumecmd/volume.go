@@ -92,8 +92,8 @@ func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*data
 		}
 	}
 	if len(failures) == 0 {
-		return nil, fmt.Errorf("%s has no usable Lockstep token; if it ever held data, do not format it: "+
-			"use its header backup or recovery key, or 'lockstep volume bind' with its passphrase", v.path)
+		return nil, fmt.Errorf("%s has no usable Lockstep token. If the device ever held data, do not format it: use "+
+			"its header backup or recovery key, or 'lockstep volume bind' with its passphrase", v.path)
 	}
 	return nil, fmt.Errorf("cannot unlock %s: %w", v.path, errors.Join(failures...))
 }
@@ -137,7 +137,7 @@ func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (
 	}
 	// cryptsetup refuses to format a block device that is in use, but it would format an image file that is in use.
 	if name, err := v.mappedName(); err != nil || name != "" {
-		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was left as it is", v.path, mapperDir, name))
+		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was not changed", v.path, mapperDir, name))
 	}
 	args := []string{"luksFormat", v.path, "--batch-mode", "--type=luks2", "--cipher=aes-xts-plain64", "--key-size=512",
 		"--key-file=-", "--key-slot=" + k.slot, "--uuid=" + uuid, "--label=" + labelPrefix + cmp.Or(name, uuid)}
@@ -188,7 +188,8 @@ func (v *volume) open(ctx context.Context, o openOptions) (*report, error) {
 		args = append(args, "--readonly")
 	}
 	if err := v.run(k.passphrase, args...); err != nil {
-		return nil, fmt.Errorf("the key fits, but opening also needs root, dm-crypt in the kernel and a free --name: %w", err)
+		return nil, fmt.Errorf("the key is correct, but opening the volume also needs root, dm-crypt in the kernel "+
+			"and an unused --name: %w", err)
 	}
 	return r, nil
 }

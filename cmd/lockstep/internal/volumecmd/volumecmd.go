@@ -45,12 +45,12 @@ var validName = text.Pattern(`^[A-Za-z0-9][\w-]{0,37}$`)
 // Command returns 'lockstep volume'.
 func Command(app *cli.App) *cobra.Command {
 	a := &commands{App: app}
-	cmd := cli.Grave(cli.Group("volume", "Encrypt disks with LUKS2 under a key of the cluster",
-		`A volume is a LUKS2 device or image file whose passphrase is a data key. The data
-key is stored in the volume's header, encrypted under a key of the cluster, so
+	cmd := cli.Grave(cli.Group("volume", "Encrypt disks with LUKS2 under a Lockstep key",
+		`A volume is a LUKS2 device or image file whose passphrase is a data key. The
+data key is stored in the volume's header, encrypted under a Lockstep key, so
 the volume opens only while that key may be used. Requires Linux and cryptsetup.`,
 		a.format(), a.bind(), a.open(), a.close(), a.rotate()))
-	cmd.PersistentFlags().StringVar(&a.key, "key", "", "id, ARN or alias of the key that protects the volume")
+	cmd.PersistentFlags().StringVar(&a.key, "key", "", "ID, ARN or alias of the key that protects the volume")
 	cli.CredentialsVar(cmd, &a.credentials)
 	return a.ClientFlags(cmd)
 }
@@ -60,7 +60,8 @@ func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume
 	cmd.Args = cli.Exactly("DEVICE")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if a.name != "" && !validName().MatchString(a.name) {
-			return cli.UsageErrorf("--name has up to 38 letters, digits, - and _, and begins with a letter or digit")
+			return cli.UsageErrorf("--name can have at most 38 letters, digits, - and _, and must begin with a " +
+				"letter or digit")
 		}
 		if err := errors.Join(a.CheckOutput(), platform.Harden()); err != nil {
 			return err
@@ -86,10 +87,10 @@ func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume
 }
 
 func (a *commands) format() *cobra.Command {
-	cmd := &cobra.Command{Use: "format DEVICE --key KEY", Short: "Make an empty device an encrypted volume",
-		Long: `Writes a LUKS2 header with a new data key to DEVICE. It does not encrypt existing
-data, and refuses a device that is not blank unless --overwrite is given.
-Afterwards, open the volume and make a file system on it.`,
+	cmd := &cobra.Command{Use: "format DEVICE --key KEY", Short: "Format an empty device as an encrypted volume",
+		Long: `Writes a LUKS2 header with a new data key to DEVICE. It does not encrypt
+existing data, and refuses a device that is not blank unless --overwrite is
+given. Afterwards, open the volume and create a file system on it.`,
 		Example: "  lockstep volume format /dev/sdb --key alias/db --name db"}
 	cmd.Flags().StringVar(&a.name, "name", "", "the volume opens as /dev/mapper/NAME (default: its UUID)")
 	overwrite := cmd.Flags().Bool("overwrite", false, "destroy whatever is on the device")
@@ -107,8 +108,9 @@ func (a *commands) bind() *cobra.Command {
 data, label and other key slots stay as they are. If the command is interrupted,
 run it again to finish.
 
-It needs a passphrase that opens the volume: from a hidden prompt, from the
-first line of standard input, or as the whole content of --key-file.`,
+The command needs a passphrase that opens the volume. It reads the passphrase
+from a hidden prompt, from the first line of standard input, or as the whole
+content of --key-file.`,
 		Example: `  lockstep volume bind /dev/sdb --key alias/db
   lockstep volume bind /dev/sdb --key alias/db --key-file /root/sdb.key`}
 	keyFile := cmd.Flags().String("key-file", "", "`file` that opens the volume now, or - for standard input")
@@ -122,11 +124,11 @@ first line of standard input, or as the whole content of --key-file.`,
 
 func (a *commands) open() *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
-		Long: `Has the cluster decrypt the volume's data key, and opens the volume with it. The
+		Long: `Decrypts the volume's data key in the cluster, and opens the volume with it. The
 header names the key; with --key, a volume under any other key is refused.`,
 		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"})
 	var o openOptions
-	cmd.Flags().StringVar(&a.name, "name", "", "open as /dev/mapper/NAME (default: the name given to format)")
+	cmd.Flags().StringVar(&a.name, "name", "", "open as /dev/mapper/NAME (default: the name given to 'volume format')")
 	cmd.Flags().BoolVar(&o.readOnly, "read-only", false, "refuse writes to the volume")
 	cli.DryRunVar(cmd, &o.dryRun)
 	patience := cmd.Flags().Duration("retry-for", 0, "wait this long for a missing device or a sealed or unreachable cluster")
@@ -157,17 +159,19 @@ func (a *commands) retry(ctx context.Context, timeout time.Duration, f func() (*
 func (a *commands) close() *cobra.Command {
 	return a.onVolume(cli.Harmless(&cobra.Command{Use: "close DEVICE", Short: "Lock a volume again",
 		Long: `Removes the decrypted device and its key from the kernel. Unmount it first.
-DEVICE is the one that was given to open. This needs neither cluster nor key.`,
+DEVICE is the device that you passed to 'volume open'. The command does not need
+the cluster or the key.`,
 		Example: "  lockstep volume close /dev/sdb"}),
 		func(_ context.Context, v *volume) (*report, error) { return v.close() })
 }
 
 func (a *commands) rotate() *cobra.Command {
 	cmd := &cobra.Command{Use: "rotate DEVICE", Short: "Replace a volume's data key, or move it to another key",
-		Long: `Gives the volume a new data key, under --key or else under its present key, and
-then removes the old one. The volume may be in use. Its data is not rewritten,
-and passphrases that you added stay. If the command is interrupted, the volume
-still opens; run it again to finish.`,
+		Long: `Gives the volume a new data key, and then removes the old data key. The new data
+key is encrypted under --key, or by default under the volume's current Lockstep
+key. The volume may be in use. Its data is not rewritten, and passphrases that
+you added are kept. If the command is interrupted, the volume still opens; run
+it again to finish.`,
 		Example: "  lockstep volume rotate /dev/sdb\n  lockstep volume rotate /dev/sdb --key alias/other"}
 	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) { return v.rotate(ctx, a.key) }),
 		kms.OpGenerateDataKey.Name, kms.OpDecrypt.Name)

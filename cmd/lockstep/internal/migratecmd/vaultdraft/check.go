@@ -59,8 +59,8 @@ func (a area) probes(rules []rule) (all []probe) {
 type facts map[string]string
 
 // Lookup implements policy.Context.
-func (f facts) Lookup(name, _ string) (policy.Values, bool) {
-	return policy.One(f[name]), f[name] != ""
+func (f facts) Lookup(name, sub string) (policy.Values, bool) {
+	return policy.One(f[name+sub]), f[name+sub] != ""
 }
 
 // allowsHere decides on a probe with the cluster's own evaluator. All actions of an engine are in the same statements,
@@ -69,6 +69,9 @@ func (d *drafter) allowsHere(documents []*policy.Document, a area, q probe) bool
 	path := a.here(q.capability, exactly(q.path)).fill("")
 	f := facts{"vault:capability": q.capability, "vault:path": path, "vault:numberedpath": policy.NumberSegments(path),
 		"vault:kvversion1": strconv.FormatBool(a.isVersion1Here()), "aws:requestedregion": a.region}
+	for key, value := range d.tags {
+		f["aws:principaltag"+key] = value
+	}
 	if name := a.keyIn(q.path); name != "" {
 		f["kms:requestalias"] = kms.MountedAlias(a.Path, name)
 	}
@@ -84,7 +87,7 @@ func (d *drafter) check(rules []rule, documents []*Document, found *differences)
 	for _, document := range documents {
 		p, err := policy.Parse(policy.IdentityPolicy, compact(document))
 		if err != nil {
-			found.add("*", "is refused here, since the draft is not valid: "+err.Error(), allCapabilities...)
+			found.add("*", "is refused in Lockstep, since the draft is not valid: "+err.Error(), allCapabilities...)
 			return false
 		}
 		parsed = append(parsed, p)
@@ -94,12 +97,12 @@ func (d *drafter) check(rules []rule, documents []*Document, found *differences)
 			r := decidingRule(rules, q.path)
 			switch there, here := r.allows(q.capability), d.allowsHere(parsed, a, q); {
 			case here && (!there || r.limits != nil):
-				found.add("*", "is refused here, since the draft would also allow "+q.capability+" on "+q.path,
+				found.add("*", "is refused in Lockstep, since the draft would also allow "+q.capability+" on "+q.path,
 					allCapabilities...)
 				return false
 			case here == there, r.limits != nil: // Limits have a remark of their own.
 			case !found.isCopy(a, a.keyIn(q.path)):
-				found.add(r.path, whyNarrower(rules, q), q.capability)
+				found.add(r.written(), whyNarrower(rules, q), q.capability)
 			}
 		}
 	}
@@ -108,36 +111,40 @@ func (d *drafter) check(rules []rule, documents []*Document, found *differences)
 
 func whyNarrower(rules []rule, q probe) string {
 	for _, c := range candidates(rules, q.capability) {
-		if c.rule.hasTemplate && c.paths.overlaps(exactly(q.path)) {
-			return "is refused here wherever " + c.rule.path + " could match"
+		if (c.rule.hasTemplate || c.rule.original != "") && c.paths.overlaps(exactly(q.path)) {
+			return "is refused in Lockstep wherever " + c.rule.written() + " could match"
 		}
 	}
-	return "is refused here, wholly or in part, since the policies are too long"
+	return "is refused in Lockstep, wholly or in part, since the policies are too long"
 }
 
 // checkRule remarks on what no probe shows: the parts of a rule that have no equivalent.
 func (d *drafter) checkRule(r rule, found *differences) {
+	r.path = r.written()
 	i := slices.IndexFunc(d.areas, func(a area) bool { return a.whole.includes(r.pattern) || a.Path == r.path })
 	for _, c := range append(slices.Clone(allCapabilities), "scan") {
 		isUsual := func(u route) bool { return u.capability == c && u.includes(r.pattern) }
 		switch {
 		case slices.Contains(r.limits, "expiration"):
-			found.add(r.path, "is refused here, before and after its expiration", c)
+			found.add(r.path, "is refused in Lockstep, before and after its expiration", c)
 		case !r.allows(c):
 			isOpen := unguarded.overlap(c, r.pattern) || i >= 0 && d.areas[i].singlesOut(d.areas[i].open, c, r)
 			if isOpen && slices.Contains(r.capabilities, "deny") {
-				found.add(r.path, "is ALLOWED here on the paths that every token may use", c)
+				found.add(r.path, "is ALLOWED in Lockstep on the paths that every token may use", c)
 			}
 		case r.limits != nil:
-			found.add(r.path, "is refused here, since it has "+strings.Join(r.limits, " and "), c)
+			found.add(r.path, "is refused in Lockstep, since it has "+strings.Join(r.limits, " and "), c)
 		case slices.ContainsFunc(unremarkable, isUsual):
-		case r.hasTemplate:
-			found.add(r.path,
-				"is refused here, since it has a template. Use a policy variable, such as ${aws:username}", c)
+		case r.hasTemplate && !r.isBound():
+			found.add(r.path, "is refused in Lockstep, since it has a template that could not be translated. If a "+
+				"claim without slashes has the value, use 'lockstep role update --claim-tag' and "+
+				"${aws:PrincipalTag/TAG}", c)
 		case i < 0 && slices.ContainsFunc(d.areas, func(a area) bool { return a.guarded.overlap(c, r.pattern) }):
-			found.add(r.path, "is drafted only for the engines that are served here", c)
+			found.add(r.path, "is drafted only for the engines that Lockstep supports", c)
 		case i >= 0 && d.areas[i].Engine == appRoles && r.pattern.overlaps(parsePattern(d.areas[i].Path+"/role/+")):
-			found.add(r.path, "does not manage the roles themselves here", c)
+			found.add(r.path, "does not manage the roles themselves in Lockstep", c)
+		case i >= 0 && d.areas[i].Engine == tokenStore && d.areas[i].missing.overlap(c, r.pattern):
+			found.add(r.path, "does not cover token roles, orphans, tidying or listing accessors in Lockstep", c)
 		case i < 0, c == "scan", d.areas[i].singlesOut(d.areas[i].missing, c, r):
 			found.add(r.path, "has no equivalent", c)
 		}
@@ -159,7 +166,8 @@ func (a area) checkOtherSecrets(rules []rule, found *differences) {
 			}
 			if by := decidingRule(rules, path); by.allows(r.capability) && by.limits == nil {
 				examples[by.path] = cmp.Or(examples[by.path], a.Path+"/"+name)
-				found.add(by.path, "ALSO reaches secrets here that did not come from Vault, such as "+examples[by.path],
+				found.add(by.path, "ALSO applies to Lockstep secrets that did not come from "+
+					"Vault, such as "+examples[by.path],
 					r.capability)
 			}
 		}

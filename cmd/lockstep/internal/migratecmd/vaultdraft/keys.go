@@ -67,7 +67,7 @@ func (a area) checkOtherKeys(rules []rule, found *differences) {
 			for _, path := range a.requestsTo(name, r, rules) {
 				if at := [2]string{decidingRule(rules, path).path, r.capability}; !remarked[at] {
 					remarked[at] = true
-					found.add(at[0], "ALSO reaches keys here that did not come from Vault, such as "+name, at[1])
+					found.add(at[0], "ALSO applies to Lockstep keys that did not come from Vault, such as "+name, at[1])
 				}
 			}
 		}
@@ -139,8 +139,8 @@ func (a area) fenceCopies(rules []rule, found *differences) (denials []Statement
 					continue
 				}
 				found.fenced[key] = true
-				found.add(path, "is refused here, like every use of "+original+"-vN and "+original+"-hmac: "+
-					"a run of the move can copy the key "+original+" to these names", r.capability)
+				found.add(path, "is refused in Lockstep, like every use of "+original+"-vN and "+original+"-hmac: a "+
+					"migration can copy the key "+original+" to these names", r.capability)
 				denials = append(denials, a.denyCopies(original))
 			}
 		}

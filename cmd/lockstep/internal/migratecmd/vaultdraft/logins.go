@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -49,6 +51,8 @@ const (
 	unknownTTL    = 3600 // stands for the default of a mount whose tuning could not be read
 	defaultLeeway = 60   // Vault's
 	maxLeeway     = 3600 // the cluster's
+
+	maxUnnamedKeys = 16 // how many keys without an id the cluster tries for one token
 )
 
 // appRoles is the engine of the paths below an auth method of the type approle.
@@ -82,11 +86,16 @@ func (m *Method) HasCertificates() bool { return m.Type == cert }
 // Vault's role and its policies, so that they also notice a change there.
 func (d *Draft) Description(m *Method, r *Role) string {
 	h := sha256.New()
-	_ = json.NewEncoder(h).Encode(r.Config) // The configuration was decoded from JSON.
+	config := r.Config
+	config.ClaimMappings, config.AliasSource = nil, "" // They matter only to templates, and older drafts lack them.
+	_ = json.NewEncoder(h).Encode(config)              // The configuration was decoded from JSON.
 	for _, p := range d.Policies {
 		if slices.Contains(slices.Concat(r.Config.Policies, r.Config.OldPolicies), p.Name) ||
 			p.Name == "default" && !r.Config.NoDefault {
 			fmt.Fprintf(h, "%q %q", p.Name, p.source)
+			if strings.Contains(p.source, aliasTemplates+m.Accessor+".") {
+				fmt.Fprintf(h, "%q %q", r.Config.ClaimMappings, r.Config.AliasSource)
+			}
 		}
 	}
 	return fmt.Sprintf("%s%s/%s #%.6x", d.DescriptionPrefix(), identityName(m.Path), identityName(r.Name), h.Sum(nil))
@@ -154,11 +163,11 @@ func (r *Role) logins(m *Method) kms.RoleLogins {
 func (r *Role) loginCommand(m *Method, name string) string {
 	l := r.logins(m)
 	if leeway := r.Config.ClockLeeway; leeway != 0 && leeway != l.ClockLeeway {
-		review(&r.Review, "Its clock_skew_leeway is %ds here.", l.ClockLeeway)
+		review(&r.Review, "Its clock_skew_leeway is %ds in Lockstep.", l.ClockLeeway)
 	}
 	if r.Config.RoleType == oidc {
-		review(&r.Review, "Vault's sign-in by browser is not served: people use 'lockstep login'. The role also takes "+
-			"an ID token without a browser.")
+		review(&r.Review, "Vault browser sign-in is not supported: people use 'lockstep login'. The role also "+
+			"accepts an ID token without a browser.")
 	}
 	command := "  lockstep role update " + text.ShellWord(name)
 	add := func(isSet bool, flag string, value ...any) {
@@ -189,7 +198,7 @@ func (m *Method) reviewKeys() {
 	switch c := m.Config; {
 	case c.DiscoveryURL == "" && c.JWKSURL == "":
 	case m.hasIssuerWithoutHTTPS():
-		review(&m.Review, "Its issuer is no https URL, so its keys come from a file. When they change, run "+
+		review(&m.Review, "Its issuer is not an HTTPS URL, so its keys come from a file. When they change, run "+
 			"'lockstep oidc-provider update --jwks-file'.")
 	case c.JWKSURL != "":
 		review(&m.Review, "Its keys are found at the issuer's /.well-known/openid-configuration, not at jwks_url. If "+
@@ -197,15 +206,37 @@ func (m *Method) reviewKeys() {
 	}
 }
 
+// publicKeyOf returns the key of a public key or certificate in PEM, or nil.
+func publicKeyOf(key string) any {
+	block, _ := pem.Decode([]byte(key))
+	if block == nil {
+		return nil
+	}
+	if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+		return c.PublicKey
+	}
+	public, _ := x509.ParsePKIXPublicKey(block.Bytes)
+	return public
+}
+
+// jwkSet converts keys in PEM. It returns "" if there are none, or the cluster could not use them all.
+func jwkSet(keys []string) string {
+	var set jose.JSONWebKeySet
+	for _, key := range keys {
+		set.Keys = append(set.Keys, jose.JSONWebKey{Key: publicKeyOf(key)})
+	}
+	document, err := json.Marshal(set)
+	if err != nil || len(keys) == 0 || len(keys) > maxUnnamedKeys {
+		return ""
+	}
+	return string(document)
+}
+
 var rsaAlgorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"}
 
 // algorithmsOf returns the algorithms that the cluster takes with a key in PEM, or with any key if there is none.
 func algorithmsOf(key string) []string {
-	var public any
-	if block, _ := pem.Decode([]byte(key)); block != nil {
-		public, _ = x509.ParsePKIXPublicKey(block.Bytes)
-	}
-	switch public := public.(type) {
+	switch public := publicKeyOf(key).(type) {
 	case *rsa.PublicKey:
 		return rsaAlgorithms
 	case *ecdsa.PublicKey:
@@ -225,8 +256,8 @@ func (m *Method) reviewAlgorithms() {
 	isRefused := func(algorithm string) bool { return len(listed) > 0 && !slices.Contains(listed, algorithm) }
 	for _, key := range keys {
 		if slices.ContainsFunc(algorithmsOf(key), isRefused) {
-			review(&m.Review, "jwt_supported_algs (%s) does not hold here. Every key of the issuer counts, and only "+
-				"its alg in the JWK Set limits it.", strings.Join(listed, ", "))
+			review(&m.Review, "jwt_supported_algs (%s) does not apply in Lockstep. Every key of the issuer is "+
+				"accepted, restricted only by its alg in the JWK Set.", strings.Join(listed, ", "))
 		}
 	}
 }

@@ -21,9 +21,9 @@ func TestLoginsAreKeptOrRemarkedOn(t *testing.T) {
 		`"token_type":"batch"`:                        "--token-ttl 10m0s &&",
 		`"secret_id_ttl":7200,"secret_id_num_uses":1`: "--role-id 'a;b' --secret-id-ttl 1h0m0s --secret-id-uses 1",
 		`"secret_id_bound_cidrs":["192.0.2.0/24"]`:    `"IpAddress": { "aws:SourceIp": [ "192.0.2.0/24" ]`,
-		`"token_strictly_bind_ip":true`:               "REVIEW: It is left out",
-		`"bind_secret_id":false`:                      "REVIEW: It is left out",
-		`"role_id":""`:                                "REVIEW: It is left out",
+		`"token_strictly_bind_ip":true`:               "REVIEW: The role is skipped",
+		`"bind_secret_id":false`:                      "REVIEW: The role is skipped",
+		`"role_id":""`:                                "REVIEW: The role is skipped",
 	} {
 		d, r := newDraft(), &Role{Name: "ci"}
 		if err := json.Unmarshal([]byte(`{"role_id":"a;b",`+config+`}`), &r.Config); err != nil {

@@ -102,10 +102,10 @@ func (p pattern) condition() (key, value string) {
 	}
 	first := slices.IndexFunc(p.segments, func(s segment) bool { return s.isPrefix })
 	if first < 0 || p.isOpen && first == len(p.segments)-1 {
-		return pathKey, p.fill("*")
+		return pathKey, tagVariables.Replace(p.fill("*"))
 	}
 	if value = policy.NumberSegments(p.fill("*")); p.isOpen {
 		value = value[:strings.LastIndexByte(value, '/')]
 	}
-	return numberedPathKey, value
+	return numberedPathKey, tagVariables.Replace(value)
 }

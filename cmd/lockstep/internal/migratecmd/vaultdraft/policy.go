@@ -61,13 +61,15 @@ const maxRules = 4000
 type drafter struct {
 	*Draft
 	areas []area
+	tags  map[string]string // the session tags of the probes
 }
 
 // translate returns the documents for a token with some blocks of policies, and the remarks of their check.
-func (d *Draft) translate(blocks []rule) (documents []*Document, remarks []string) {
-	rules, found, t := combine(blocks), newDifferences(), drafter{d, d.areas()}
+func (d *Draft) translate(blocks []rule, claimTags map[string]string) (documents []*Document, remarks []string) {
+	rules, found, t := combine(blocks), newDifferences(), drafter{d, d.areas(), nil}
 	if len(rules) > maxRules {
-		return nil, []string{fmt.Sprintf("It gets no rights, since it has more than %d paths.", maxRules)}
+		return nil, []string{fmt.Sprintf("The draft grants no permissions, because the policy has more than %d paths.",
+			maxRules)}
 	}
 	for _, r := range rules {
 		t.checkRule(r, found)
@@ -78,11 +80,15 @@ func (d *Draft) translate(blocks []rule) (documents []*Document, remarks []strin
 		if len(own) > 0 {
 			a.checkOtherKeys(own, found)
 			a.checkOtherSecrets(own, found)
+			a.checkBoundRules(own, found)
 			statements = append(statements, a.fenceCopies(own, found)...)
 		}
 	}
-	if documents = pack(statements); !t.check(rules, documents, found) {
-		documents = nil
+	documents = pack(statements)
+	for _, t.tags = range sampleTags(rules, claimTags) {
+		if !t.check(fillTemplates(rules, t.tags), documents, found) {
+			return nil, found.remarks()
+		}
 	}
 	return documents, found.remarks()
 }
@@ -95,21 +101,46 @@ func partName(name string, i int) string {
 	return fmt.Sprintf("%s@%d", policyName(name), i+1)
 }
 
+// PolicyARNs returns the ARNs of the managed policies that make up the draft of a policy.
+func (d *Draft) PolicyARNs(p Policy) (arns []string) {
+	for i := range 1 + len(p.More) {
+		arns = append(arns, d.arn("iam", "", "policy/"+partName(p.Name, i)))
+	}
+	return arns
+}
+
 func (d *Draft) writePolicy(s *script, p *Policy) {
 	var documents []*Document
-	if documents, p.Review = d.translate(p.rules); p.err != nil {
-		review(&p.Review, "It cannot be read: %v.", p.err)
+	rules, claimTags := d.bind(d.firstRoleWith(p), p.rules)
+	if documents, p.Review = d.translate(rules, claimTags); p.err != nil {
+		review(&p.Review, "The policy cannot be read: %v.", p.err)
 	}
 	s.section("Policy "+p.Name, p.Review)
 	if documents != nil {
 		p.Document, p.More = documents[0], documents[1:]
 	}
+	if len(claimTags) > 0 {
+		s.comment("It is for roles with" + claimTagFlags(claimTags))
+	}
 	if len(p.More) > 0 {
-		s.comment("It has several parts. Attach all of them, in this order.")
+		s.comment("The policy has several parts. Attach all of them, in this order.")
 	}
 	for i, document := range documents {
 		s.printf("lockstep policy create %s - <<'END' || failed=1\n%s", partName(p.Name, i), hereDocument(document))
 	}
+}
+
+// firstRoleWith returns a role whose claims can fill the templates of a policy, or an empty role.
+func (d *Draft) firstRoleWith(p *Policy) *Role {
+	for _, m := range d.Methods {
+		for _, r := range m.Roles {
+			if slices.Contains(slices.Concat(r.Config.Policies, r.Config.OldPolicies), p.Name) &&
+				strings.Contains(p.source, aliasTemplates+m.Accessor+".") {
+				return &Role{Config: r.Config, method: m}
+			}
+		}
+	}
+	return &Role{}
 }
 
 // roleDocuments returns the draft of all policies of a role together.
@@ -127,13 +158,16 @@ func (d *Draft) roleDocuments(r *Role) []*Document {
 			review(&r.Review, "Its policy %s was not found.", name)
 		case i < 0:
 		case d.Policies[i].err != nil:
-			review(&r.Review, "It gets no rights, since its policy %s cannot be read and may narrow the others.", name)
+			review(&r.Review, "The role gets no permissions, because its policy %s cannot be read and may "+
+				"restrict the others.", name)
 			return nil
 		default:
 			blocks = append(blocks, d.Policies[i].rules...)
 		}
 	}
-	documents, remarks := d.translate(blocks)
+	blocks, r.ClaimTags = d.bind(r, blocks)
+	r.reviewClaimTags()
+	documents, remarks := d.translate(blocks, r.ClaimTags)
 	for _, remark := range remarks {
 		review(&r.Review, "%s", remark)
 	}
@@ -143,7 +177,8 @@ func (d *Draft) roleDocuments(r *Role) []*Document {
 // grantCommands returns the commands that give a user or role its rights, to be joined by &&. A policy is attached only
 // if the script has made it, since an older one of that name could allow more.
 func (d *Draft) grantCommands(r *Role, kind, name string) (commands []string) {
-	for i, document := range d.roleDocuments(r) {
+	r.documents = d.roleDocuments(r)
+	for i, document := range r.documents {
 		part := partName(kind+"="+name, i)
 		commands = append(commands, fmt.Sprintf("  lockstep policy create %s - <<'END' &&\n%s"+
 			"  lockstep %s policy attach %s %s", part, hereDocument(document), kind, name,

@@ -68,11 +68,11 @@ func TestRights(t *testing.T) {
 			"read:" + long + "0 read:" + long + "90", ""},
 
 		{"old/* read;" + repeated(160, "old/%s%[1]s%[1]s%[1]s%[1]s%[1]s%d deny"), "", "read:old/a",
-			"read on old/* is refused here, wholly or in part"},
+			"read on old/* is refused in Lockstep, wholly or in part"},
 		{`old/* update; old/a update required_parameters=["b"]; old/a update`, "update:old/b", "update:old/a",
-			"update on old/a is refused here, since it has required_parameters"},
+			"update on old/a is refused in Lockstep, since it has required_parameters"},
 		{"old/* read; old/b/c read; old/{{identity.entity.name}}/* deny", "read:old/a read:old/b/c", "read:old/a/b",
-			"read on old/* is refused here wherever old/{{"},
+			"read on old/* is refused in Lockstep wherever old/{{"},
 		{"old/a/* update; old/{{identity.entity.name}}/* read", "update:old/a/b", "read:old/a/b", "has a template"},
 		{"transit/sign/* update; transit/sign/ca deny", "update:transit/sign/ca-v1 update:transit/sign/ca-vpn",
 			"update:transit/sign/ca-v2 update:transit/sign/ca-v31", "can copy the key ca"},
@@ -80,19 +80,23 @@ func TestRights(t *testing.T) {
 			"update on transit/hmac/pay-hmac is refused"},
 		{"transit/sign/ca-v7 update", "", "update:transit/sign/ca-v7", "can copy the key ca"},
 		{"transit/* update; transit/sign/later deny", "", "update:transit/sign/later-v1", "can copy the key later"},
-		{"team/pay/decrypt/* update", "", "", "update on team/pay/decrypt/* ALSO reaches keys"},
+		{"team/pay/decrypt/* update", "", "", "update on team/pay/decrypt/* ALSO applies to Lockstep keys"},
 		{"transit/export/* read", "", "", "read on transit/export/* has no equivalent"},
 		{"pki/issue/a update", "", "", "update on pki/issue/a has no equivalent"},
 		{"auth/ci/role/+/secret-id update", "update:auth/ci/role/a/secret-id",
 			"update:auth/ci/role/a/custom-secret-id", ""},
 		{"auth/ci/* update", "update:auth/ci/role/a/secret-id", "", "does not manage the roles"},
+		{"auth/token/revoke-accessor update", "update:auth/token/revoke-accessor", "update:auth/token/revoke", ""},
+		{"auth/token/* update; auth/token/renew deny", "update:auth/token/lookup", "update:auth/token/renew",
+			"does not cover token roles"},
+		{"auth/token/accessors list,sudo", "", "", "listing accessors"},
 		{"auth/token/create deny", "", "", "update on auth/token/create is ALLOWED"},
 		{"secret/config deny", "", "", "read on secret/config is ALLOWED"},
 		{"+/data/a read", "read:secret/data/a read:old/data/a", "", "drafted only for"},
 	} {
 		d := newDraft()
 		d.Methods = []*Method{{Path: "ci", Type: appRole}}
-		r, tr := roleWith(d, c.rules), drafter{d, d.areas()}
+		r, tr := roleWith(d, c.rules), drafter{d, d.areas(), nil}
 		documents := parseAll(t, d.roleDocuments(r))
 		for want, requests := range map[bool]string{true: c.allowed, false: c.refused} {
 			for request := range strings.FieldsSeq(requests) {
@@ -127,7 +131,7 @@ func TestRightsStayInTheirMounts(t *testing.T) {
 	// The cluster has a mount that Vault lacks, and has two mounts in the other version of KV.
 	d.Mounts = []Mount{{Path: "kv", Engine: KV}, {Path: "old", Engine: KVVersion1, IsVersion2Here: true}, d.Mounts[0],
 		{Path: "secret", Engine: KVVersion1}}
-	tr := drafter{d, d.areas()}
+	tr := drafter{d, d.areas(), nil}
 	for i, path := range []string{"kv/data/a", "old/a", "secret/data/a", "secret/a"} {
 		if got := tr.allowsHere(documents, tr.areas[i], probe{"read", path}); got != (i == 2) {
 			t.Errorf("%s is allowed: %t", path, got)
@@ -140,7 +144,7 @@ func TestRightsStayInTheirRegion(t *testing.T) {
 	documents := parseAll(t, d.roleDocuments(roleWith(d, "secret/* read,update")))
 	for region, want := range map[string]bool{d.Region: true, "eu-west-1": false} {
 		d.Region = region
-		tr := drafter{d, d.areas()}
+		tr := drafter{d, d.areas(), nil}
 		if tr.allowsHere(documents, tr.areas[0], probe{"read", "secret/data/a"}) != want {
 			t.Errorf("allowed in %s: %t", region, !want)
 		}
@@ -154,7 +158,7 @@ func TestOtherSecretsAreRemarkedOn(t *testing.T) {
 		d.Mounts[0].OtherSecrets = []string{"a/b"}
 		d.Mounts[1].OtherSecrets = []string{"a/b"}
 		r := roleWith(d, rules)
-		if d.roleDocuments(r); strings.Contains(fmt.Sprint(r.Review), "ALSO reaches secrets") != want {
+		if d.roleDocuments(r); strings.Contains(fmt.Sprint(r.Review), "ALSO applies to Lockstep secrets") != want {
 			t.Errorf("%s: %q", rules, r.Review)
 		}
 	}
@@ -176,7 +180,7 @@ func TestCheckFindsWrongDrafts(t *testing.T) {
 			blocks = append(blocks, p.rules...)
 		}
 		documents := wrong.roleDocuments(roleWith(wrong, c.drafted))
-		usable := (&drafter{d, d.areas()}).check(combine(blocks), documents, found)
+		usable := (&drafter{d, d.areas(), nil}).check(combine(blocks), documents, found)
 		if got := strings.Join(found.remarks(), " "); !strings.Contains(got, c.remark) ||
 			usable == strings.Contains(c.remark, "also allow") {
 			t.Errorf("%s: usable %t, %s", c.rules, usable, got)

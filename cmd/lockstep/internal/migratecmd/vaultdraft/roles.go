@@ -2,7 +2,6 @@ package vaultdraft
 
 import (
 	"cmp"
-	"encoding/csv"
 	"encoding/pem"
 	"maps"
 	"slices"
@@ -34,7 +33,8 @@ type Method struct {
 	Roles  []*Role      `json:"roles,omitempty"`
 	Review []string     `json:"review,omitempty"`
 
-	MayRevoke bool `json:"-"` // It has revocation lists, or they could not be listed.
+	Accessor  string `json:"-"` // its name in policy templates
+	MayRevoke bool   `json:"-"` // It has revocation lists, or they could not be listed.
 }
 
 // MethodConfig is Vault's answer for auth/PATH/config.
@@ -57,6 +57,10 @@ type Role struct {
 	Policies []string   `json:"policies,omitempty"` // the names in Vault
 	Commands string     `json:"draft,omitempty"`    // the role's part of the script; empty if it is left out
 	Review   []string   `json:"review,omitempty"`
+
+	ClaimTags map[string]string `json:"claim_tags,omitempty"` // the claims that its policies' templates use, by tag key
+	method    *Method
+	documents []*Document
 }
 
 // RoleConfig is Vault's answer for a role of any type.
@@ -82,6 +86,9 @@ type RoleConfig struct {
 	UserIsPointer bool   `json:"user_claim_json_pointer"`
 	GroupsClaim   string `json:"groups_claim"`
 
+	ClaimMappings map[string]string `json:"claim_mappings,omitempty"`
+	AliasSource   string            `json:"alias_name_source,omitempty"`
+
 	Certificate string   `json:"certificate"`
 	CommonNames []string `json:"allowed_common_names"`
 	Units       []string `json:"allowed_organizational_units"`
@@ -97,11 +104,11 @@ type RoleConfig struct {
 func (r *Role) obstacle(m *Method) string {
 	switch c := r.Config; {
 	case m.Type == appRole && c.RoleID == "":
-		return "its role id could not be read"
+		return "its role ID could not be read"
 	case c.NeedsSecretID != nil && !*c.NeedsSecretID:
-		return "it needs no secret id, which every AppRole login needs here"
+		return "it has no secret ID requirement, and Lockstep requires a secret ID for every AppRole login"
 	case len(c.TokenCIDRs) > 0 || c.BindsAddress:
-		return "it is bound to addresses. Write it with a Deny on aws:SourceIp"
+		return "it is bound to addresses. Create the role manually, with a Deny on aws:SourceIp"
 	case m.Type == kubernetes && len(c.Namespaces) == 0:
 		return "it selects namespaces by their labels, which tokens do not have"
 	case m.Type == kubernetes && len(c.ServiceAccounts) == 0:
@@ -110,10 +117,10 @@ func (r *Role) obstacle(m *Method) string {
 		return "it has allowed_names or required_extensions"
 	case m.Type == cert && authorities(c.Certificate) == "":
 		return "its certificate is not that of a CA"
-	case m.Type == cert && len(certificateRules(r.Name, c)) > maxCertificateRules:
+	case m.Type == cert && len(r.anchor(r.Name).Mappings) > maxMappings:
 		return "it allows too many combinations of names"
 	case (m.Type == jwt || m.Type == oidc) && len(r.audiences(m)) == 0:
-		return "it names no audience, which every token needs here"
+		return "it names no audience, which Lockstep requires in every token"
 	}
 	for _, claim := range slices.Sorted(maps.Keys(r.Config.Claims)) {
 		if claimValues(r.Config.Claims[claim]) == nil {
@@ -201,38 +208,6 @@ func (d *Draft) webTrust(m *Method, r *Role, issuer string) *Document {
 
 var certificateTrust = newDocument([]Statement{{Effect: "Allow", Action: []string{"sts:AssumeRole"},
 	Principal: map[string]string{"Service": "rolesanywhere.amazonaws.com"}}})
-
-const maxCertificateRules = 100
-
-// certificateRules returns the values of --map for a role. Vault asks for one match in each of its lists, and a rule
-// has one value of each kind, so there is a rule for each combination.
-func certificateRules(role string, c RoleConfig) (rules []string) {
-	combinations := [][]string{{"role=" + role}}
-	lists := map[string][]string{"cn": c.CommonNames, "ou": c.Units, "dns": c.DNSNames, "uri": c.URIs,
-		"email": c.Emails}
-	for _, kind := range slices.Sorted(maps.Keys(lists)) {
-		var longer [][]string
-		for _, fields := range combinations {
-			for _, value := range lists[kind] {
-				if len(longer) <= maxCertificateRules {
-					longer = append(longer, append(slices.Clone(fields), kind+"="+value))
-				}
-			}
-		}
-		if longer != nil {
-			combinations = longer
-		}
-	}
-	for _, fields := range combinations {
-		if len(fields) == 1 {
-			fields = append(fields, "cn=*")
-		}
-		var line strings.Builder
-		_ = csv.NewWriter(&line).WriteAll([][]string{fields}) // A strings.Builder does not fail.
-		rules = append(rules, strings.TrimSuffix(line.String(), "\n"))
-	}
-	return rules
-}
 
 // authorities returns the CA certificates among some PEM blocks, and nothing else of the text.
 func authorities(blocks string) (all string) {

@@ -17,8 +17,11 @@ type engine struct {
 	missing routeTable // not served
 }
 
-// tools is the engine of sys/tools, which every Vault has.
-const tools Engine = "tools"
+// Every Vault has these engines, at sys/tools and auth/token.
+const (
+	tools      Engine = "tools"
+	tokenStore Engine = "token"
+)
 
 var engines = map[Engine]engine{
 	appRoles: appRoleEngine,
@@ -42,6 +45,13 @@ var engines = map[Engine]engine{
 			{"read", "byok-export/* backup/+ wrapping_key"},
 			{"update", "restore restore/+ derive-key/+ keys/+/trim keys/+/import keys/+/import_version"},
 			{"update", "keys/+/csr keys/+/set-certificate keys/+/soft-delete-restore"}},
+	},
+	tokenStore: {
+		actions: []string{"vault:LookupToken", "vault:RenewToken", "vault:RevokeToken"},
+		guarded: routeTable{{"read update", "lookup"},
+			{"update", "renew revoke lookup-accessor renew-accessor revoke-accessor"}},
+		missing: routeTable{{"list", "accessors accessors/ roles roles/"}, {"create read update delete", "roles/+"},
+			{"update", "create/+ create-orphan revoke-orphan tidy"}},
 	},
 	tools: {actions: []string{"kms:GenerateRandom"}, guarded: routeTable{{"update", "random random/+ random/+/+"}},
 		open: routeTable{{"update", "hash hash/+"}}},
@@ -98,7 +108,8 @@ type area struct {
 }
 
 func (d *Draft) areas() (all []area) {
-	mounts := append(slices.Concat(d.Mounts, d.appRoleMounts()), Mount{Path: "sys/tools", Engine: tools})
+	mounts := append(slices.Concat(d.Mounts, d.appRoleMounts()), Mount{Path: "sys/tools", Engine: tools},
+		Mount{Path: "auth/token", Engine: tokenStore})
 	for _, m := range mounts {
 		e, at := engines[m.Engine], exactly(m.Path).segments
 		a := area{m, d.Region, pattern{append(at, segment{"", true}), true},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ type rule struct {
 	capabilities []string
 	limits       []string // the names of the block's other members, each of which narrows what it allows
 	hasTemplate  bool
+	original     string // the path before its templates were bound, or ""
 }
 
 var allCapabilities = []string{"create", "read", "update", "patch", "delete", "list"}
@@ -57,9 +59,12 @@ func parseRules(text string) (rules []rule, err error) {
 		}
 		if len(item.Keys) != 1 || hcl.DecodeObject(&members, item.Val) != nil ||
 			hcl.DecodeObject(&known, item.Val) != nil {
-			return nil, errors.New("one of its paths has an unknown form")
+			return nil, errors.New("one of its paths has an unknown format")
 		}
 		path := strings.TrimPrefix(item.Keys[0].Token.Value().(string), "/")
+		if strings.ContainsAny(path, tagStart+tagEnd) {
+			return nil, errors.New("one of its paths has a control character")
+		}
 		r := rule{path: path, pattern: parsePattern(path),
 			hasTemplate:  strings.Contains(markTemplates(path), templateMark),
 			capabilities: slices.Concat(known.Capabilities, oldCapabilities[known.Policy])}
@@ -143,25 +148,42 @@ const templateMark = "\x00"
 
 func markTemplates(path string) string { return template.ReplaceAllString(path, templateMark) }
 
-// mayOverride reports whether some value of r's templates makes Vault use r instead of other.
+// mayOverride reports whether some value of the templates makes Vault use r instead of other, where both match.
 func (r rule) mayOverride(other rule) bool {
-	literal, isOpen := strings.CutSuffix(markTemplates(r.path), "*")
-	segments, others := strings.Split(literal, "/"), other.pattern.segments
-	for i, s := range segments {
-		switch {
-		case !strings.Contains(s, templateMark):
-		case i < len(others) && !others[i].isPrefix:
-			segments[i] = others[i].text
-		default: // A longer value is more specific.
-			segments[i] = strings.Repeat("x", len(other.path)+1)
-		}
-	}
-	path := strings.Join(segments, "/")
-	if isOpen {
-		path += "*"
-	}
-	if path == other.path { // The two blocks are united.
+	rank := r.bestRank(other)
+	if rank == 0 { // The two blocks are united.
 		return slices.Contains(r.capabilities, "deny") || r.limits != nil
 	}
-	return compareSpecificity(path, other.path) > 0
+	return rank > 0
+}
+
+// bestRank is compareSpecificity for the values of the templates that favor r the most.
+func (r rule) bestRank(other rule) int {
+	// Vault prefers the longer path and then the greater one.
+	long := strings.Repeat("\xff", len(r.path)+len(other.path))
+	ours, theirs := r.segmentsWith(long), other.segmentsWith("\x00")
+	sameEnd := path.Base(r.path) == path.Base(other.path)
+	isOpen := func(all []string, i int) bool { return i == len(all)-1 && strings.HasSuffix(all[i], "*") }
+	for i := range min(len(ours), len(theirs)) {
+		switch {
+		case ours[i] == "+" || theirs[i] == "+":
+		case isOpen(ours, i) && isOpen(theirs, i):
+			if sameEnd {
+				ours[i] = theirs[i]
+			}
+		case isOpen(ours, i): // A prefix is at most as long as the whole segment.
+			if strings.Contains(ours[i], long) || strings.Contains(theirs[i], "\x00") {
+				ours[i] = theirs[i] + "*"
+			}
+		case isOpen(theirs, i):
+			ours[i] += long
+		default:
+			ours[i] = theirs[i]
+		}
+	}
+	return compareSpecificity(strings.Join(ours, "/"), strings.Join(theirs, "/"))
+}
+
+func (r rule) segmentsWith(value string) []string {
+	return strings.Split(strings.ReplaceAll(markTemplates(r.path), templateMark, value), "/")
 }

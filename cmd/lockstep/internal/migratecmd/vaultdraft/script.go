@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,16 +16,19 @@ import (
 
 const scriptHead = `#!/bin/sh
 # A draft of Vault's policies and roles for this cluster. Read it before you
-# run it, above all the lines marked REVIEW. It replaces no policy or role, but
+# run it, especially the lines marked REVIEW. It replaces no policy or role, but
 # it does replace auth mounts of the same names: see 'lockstep auth-mount list'.
 #
-# Vault uses only the most specific path among all policies of a token, where
-# policies here add up. So each role gets one draft of all its policies. A
-# policy vault-NAME stands for a token with no other: two together can allow
-# more than in Vault. All these rights work only through Vault's API, and in
-# the region of the move.
+# Vault uses only the most specific path among all policies of a token, but
+# Lockstep policies are additive. Each role therefore gets one combined draft.
+# A policy vault-NAME assumes that a token has no other policy: two together can
+# allow more than in Vault. All these permissions apply only to the Vault API,
+# and only in the region that you migrated to.
 #
-# Every token here may hash, make a child token, and read the mounts' settings.
+# Templates become claim tags (level 5). A login fails if such a claim is
+# missing, or contains a slash or wildcard.
+#
+# Every Lockstep token can hash, create a child token, and read mount settings.
 # There is no cubbyhole, response wrapping, or export, import or trim of keys.
 set -u
 `
@@ -47,7 +51,7 @@ trust() {
     return
   fi
   case ${1-} in
-  --jwks-file) keys=$(cat <"$2") || return ;;
+  --jwks-file) keys=$(cat -- "$2") || return ;;
   --ca-file) ca=$(cat) ;;
   esac
   # An issuer has one set of keys, and whoever holds those would get the role.
@@ -152,6 +156,11 @@ type issuer struct {
 	filter string // the command that turns a trust policy's issuerMark into the name, if needed
 }
 
+func issuerName(url string) string {
+	_, name, _ := strings.Cut(url, "://")
+	return cmp.Or(name, url)
+}
+
 // findIssuer returns a method's issuer. For what Vault does not know, it makes the script ask for a variable.
 func (s *script) findIssuer(m *Method) issuer {
 	suffix := strings.ToUpper(notInSymbol.ReplaceAllString(identityName(m.Path), "_"))
@@ -166,15 +175,14 @@ func (s *script) findIssuer(m *Method) issuer {
 	}
 	c := m.Config
 	url := cmp.Or(c.BoundIssuer, c.DiscoveryURL)
-	i := issuer{word: text.ShellWord(url), name: url}
-	if _, name, hasScheme := strings.Cut(url, "://"); hasScheme {
-		i.name = name
-	}
+	i := issuer{word: text.ShellWord(url), name: issuerName(url)}
 	if url == "" {
 		i = issuer{word: ask("ISSUER", askIssuer), name: issuerMark,
 			filter: fmt.Sprintf(`sed "s|%s|${ISSUER_%s#*://}|g"`, issuerMark, suffix)}
 	}
-	if c.DiscoveryURL == "" && c.JWKSURL == "" || m.hasIssuerWithoutHTTPS() {
+	if set := jwkSet(c.PublicKeys); set != "" {
+		i.flags, i.input = ` --jwks-file "${JWKS_`+suffix+`:--}" <<'END'`, set+"\nEND\n"
+	} else if c.DiscoveryURL == "" && c.JWKSURL == "" || m.hasIssuerWithoutHTTPS() {
 		i.flags = " --jwks-file " + ask("JWKS", askKeys)
 	} else if ca := authorities(c.DiscoveryCA); ca != "" {
 		i.flags, i.input = " --ca-file - <<'END'", ca+"END\n"
@@ -187,12 +195,13 @@ func (d *Draft) writeMethod(s *script, m *Method) {
 	case appRole:
 	case cert:
 		if m.MayRevoke || slices.ContainsFunc(m.Roles, func(r *Role) bool { return r.Config.OCSP }) {
-			review(&m.Review, "Revoked certificates work here, since neither revocation lists nor OCSP are read.")
+			review(&m.Review, "Revoked certificates work in Lockstep, since neither revocation lists nor "+
+				"OCSP are read.")
 		}
 	case kubernetes:
 		if len(m.Roles) > 0 { // Vault has Kubernetes review the token of every login.
-			review(&m.Review, "Tokens are checked by their signature, so one stays valid until it expires, even if "+
-				"its pod is gone. Tokens that never expire, from Secrets, are refused.")
+			review(&m.Review, "Tokens are checked by their signature, so a token stays valid until it expires, even "+
+				"if its pod is gone. Tokens that never expire, from Secrets, are refused.")
 		}
 	case jwt, oidc:
 		m.reviewKeys()
@@ -225,17 +234,24 @@ func (d *Draft) writeMethod(s *script, m *Method) {
 	}
 }
 
+func claimTagFlags(claims map[string]string) (flags string) {
+	for _, key := range slices.Sorted(maps.Keys(claims)) {
+		flags += " --claim-tag " + text.ShellWord(key+"="+claims[key])
+	}
+	return flags
+}
+
 func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 	r.Policies = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Config.Policies, r.Config.OldPolicies))))
 	if obstacle := r.obstacle(m); obstacle != "" {
-		review(&r.Review, "It is left out, since %s.", obstacle)
+		review(&r.Review, "The role is skipped, because %s.", obstacle)
 		return
 	}
 	if r.Config.NamespaceSelector != "" {
 		review(&r.Review, "The namespaces that it selects by their labels are left out.")
 	}
 	if claim := r.Config.GroupsClaim; claim != "" { // No condition tells an empty list from a missing one.
-		review(&r.Review, "It ALSO takes tokens without its groups_claim %s.", claim)
+		review(&r.Review, "The role ALSO accepts tokens without its groups_claim %s.", claim)
 	}
 	// Each command depends on the one before, so that no right goes to another identity that has the name already.
 	var s script
@@ -243,6 +259,9 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 	if ttl := time.Duration(r.Config.TTL) * time.Second; ttl > time.Hour {
 		session = fmt.Sprintf(" --max-session %dm", int(min(ttl, 12*time.Hour).Minutes()))
 	}
+	r.method = m
+	attach := d.grantCommands(r, "role", name)
+	session += claimTagFlags(r.ClaimTags)
 	last := ""
 	create := fmt.Sprintf("lockstep role create %s%s --description %s --trust -", text.ShellWord(name), session,
 		text.ShellWord(d.Description(m, r)))
@@ -251,8 +270,16 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 		s.printf("%s <<'END' &&\n%s", create, hereDocument(appRoleTrust(m, r)))
 	case m.Type == cert:
 		last = " &&\n  lockstep trust-anchor create " + name + " --ca-file -"
-		for _, rule := range certificateRules(name, r.Config) {
-			last += " --map " + text.ShellWord(rule)
+		own := r.anchor(name)
+		for _, mapping := range own.Mappings {
+			last += " --map " + text.ShellWord(mapFlag(mapping))
+		}
+		for _, method := range d.Methods {
+			for _, other := range method.Roles {
+				if method.Type == cert && other.obstacle(method) == "" {
+					r.reviewShadows(own, other.anchor(d.NameHere(method, other)))
+				}
+			}
 		}
 		last += " <<'END'"
 		s.printf("%s <<'END' &&\n%s", create, hereDocument(certificateTrust))
@@ -274,7 +301,6 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 		}
 	}
 	s.printf("%s &&\n", r.loginCommand(m, name))
-	attach := d.grantCommands(r, "role", name)
 	s.printf("%s%s || failed=1\n", strings.Join(attach, " &&\n"), last)
 	if m.Type == cert {
 		s.printf("%sEND\n", authorities(r.Config.Certificate))

@@ -61,11 +61,11 @@ func exceptions(all []candidate, i int, capability string, paths pattern) (found
 			continue
 		}
 		wins := j < i
-		if c.rule.hasTemplate && c.round == all[i].round {
+		if (c.rule.hasTemplate || all[i].rule.hasTemplate) && c.round == all[i].round {
 			wins = c.rule.mayOverride(*all[i].rule)
 		}
 		if wins {
-			found = append(found, c.paths)
+			found = append(found, c.ownPaths())
 		}
 	}
 	return found
@@ -77,15 +77,15 @@ func (d *drafter) statements(rules []rule) (list []Statement) {
 	for _, capability := range allCapabilities {
 		all := candidates(rules, capability)
 		for i, c := range all {
-			if !c.rule.allows(capability) || c.rule.limits != nil || c.rule.hasTemplate {
+			if !c.rule.allows(capability) || c.rule.limits != nil || c.rule.hasTemplate && !c.rule.isBound() {
 				continue
 			}
 			for _, a := range d.areas {
 				if !a.guarded.overlap(capability, c.paths) {
 					continue
 				}
-				paths := c.paths.and(a.whole)
-				list = append(list, a.allow(capability, paths, exceptions(all, i, capability, paths))...)
+				except := exceptions(all, i, capability, c.paths.and(a.whole))
+				list = append(list, a.allow(capability, c.ownPaths().and(a.whole), except)...)
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (a area) allow(capability string, paths pattern, except []pattern) []Statem
 	delete(s.Condition, opNotLike)
 	all := []Statement{s}
 	for _, p := range except {
-		all = append(all, a.statement("Deny", capability, p.and(paths)))
+		all = append(all, a.statement("Deny", capability, p.forAnyTags().and(paths)))
 	}
 	return all
 }

@@ -1,0 +1,136 @@
+// Package runcmd implements 'lockstep run'. It writes nothing to disk, and no error message quotes a value.
+package runcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/envfile"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// Command returns the 'lockstep run' command.
+func Command(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{Use: "run --secret NAME -- PROGRAM [ARG...]", Args: cli.AtLeast("PROGRAM"),
+		Short: "Run a program with secrets as environment variables",
+		Long: `Runs a program with each field of the secrets as an environment variable. Fields
+override inherited variables, and later secrets override earlier ones. If any
+read fails, the program does not start. Fields that control the loader or a
+shell, such as LD_PRELOAD and PATH, are rejected.
+
+Of the LOCKSTEP_* variables, the program inherits only ADDR, CACERT, REGION,
+SITE and ACCOUNT. AWS and Vault variables are removed only if they hold this
+command's credentials.
+
+The program receives signals directly, and its exit status is returned. The
+status is 127 if the program is not found, and 126 if it cannot be started.`,
+		Example: `  lockstep run --secret kv/shop/env -- ./shop
+  lockstep run --secret kv/shop/env --secret kv/shop/db -- ./shop --port 8080`}
+	names := cmd.Flags().StringArray("secret", nil, "`NAME` of a secret, repeatable")
+	_ = cmd.MarkFlagRequired("secret") // The flag exists.
+	cmd.Flags().SetInterspersed(false) // Flags after PROGRAM belong to it.
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		path, err := lookPath(args[0])
+		if err != nil && cmd.ArgsLenAtDash() < 0 && slices.Contains(args, "--") {
+			return cli.UsageErrorf("repeat --secret for each secret")
+		}
+		if err != nil {
+			return StartError{args[0], err}
+		}
+		fields, err := readFields(cmd.Context(), a, *names)
+		if err != nil {
+			return err
+		}
+		return StartError{args[0], start(path, args, a.WithoutCredentials(os.Environ()), fields)}
+	}
+	return a.ClientFlags(cli.Calls(cmd, kms.OpGetSecret.Name))
+}
+
+func readFields(ctx context.Context, a *cli.App, names []string) (all []envfile.Variable, err error) {
+	c, err := a.Connect()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		answer, err := c.GetSecret(ctx, &kms.GetSecretRequest{Name: name})
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		fields, err := envfile.Variables(answer.Value)
+		clear(answer.Value)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w: rename such fields, or move them to another secret", name, err)
+		}
+		all = append(all, fields...)
+	}
+	return all, nil
+}
+
+// lookPath finds a program as env(1) does.
+func lookPath(program string) (string, error) {
+	path, err := exec.LookPath(program)
+	if err == nil || errors.Is(err, exec.ErrDot) && trustsRelativePath {
+		return path, nil
+	}
+	if errors.Is(err, exec.ErrNotFound) {
+		for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+			if info, err := os.Stat(filepath.Join(dir, program)); err == nil && !info.IsDir() {
+				return "", fs.ErrPermission
+			}
+		}
+	}
+	return "", errors.Unwrap(err)
+}
+
+// start runs the program. It returns only if that fails.
+func start(path string, args, environ []string, fields []envfile.Variable) error {
+	var largest envfile.Variable
+	for _, f := range fields {
+		if isReserved(f.Name) {
+			return fmt.Errorf("the field %q would set an environment variable that controls which programs run: "+
+				"rename the field", f.Name)
+		}
+		prefix := f.Name + "="
+		environ = slices.DeleteFunc(environ, func(entry string) bool { return strings.HasPrefix(entry, prefix) })
+		environ = append(environ, prefix+f.Value)
+		if len(f.Value) >= len(largest.Value) {
+			largest = f
+		}
+	}
+	err := execute(path, args, environ)
+	switch {
+	case errors.Is(err, syscall.E2BIG):
+		return fmt.Errorf("the environment is too large for this system, and the largest field is %q (%d bytes): "+
+			"move it to another secret, and read it with 'lockstep secret get'", largest.Name, len(largest.Value))
+	case errors.Is(err, syscall.ENOEXEC), errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%w: check its #! line, or that it was built for this system", err)
+	}
+	return err
+}
+
+// StartError reports that a program could not be started.
+type StartError struct {
+	program string
+	cause   error
+}
+
+func (e StartError) Error() string { return fmt.Sprintf("cannot run %s: %v", e.program, e.cause) }
+
+// Status returns the exit status that env(1) uses for the error.
+func (e StartError) Status() int {
+	if errors.Is(e.cause, exec.ErrNotFound) || errors.Is(e.cause, fs.ErrNotExist) {
+		return 127
+	}
+	return 126
+}

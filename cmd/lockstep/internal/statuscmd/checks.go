@@ -1,0 +1,148 @@
+package statuscmd
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// checks lists the checks that call the API as the user. Each one either runs or is listed as not checked.
+var checks = []struct {
+	name string
+	run  func(context.Context, *doctor) error // returns an error if it could not run
+
+	needsMembers bool
+	ownAccount   bool // It sees only the caller's account.
+	optional     bool // --production passes without it. New checks set this, so that existing scripts keep passing.
+}{
+	{name: "votes, and how many nodes may fail", run: judgeMembers},
+	{name: "members that --addr does not name", run: judgeUnasked, needsMembers: true, optional: true},
+	{name: "auto-unseal keys that were left behind", run: judgeUnsealKeys, needsMembers: true},
+	{name: "whether the audit files can be read", run: judgeTrails, needsMembers: true},
+	{name: "unfinished rekeys", run: plain(judgeRekey), optional: true},
+	{name: "whether the key shares are still available", run: plain(judgeShares)},
+	{name: "whether every key can be managed", run: judgeLockedKeys},
+	{name: "who is closest to each limit", run: judgeLimits, optional: true},
+	{name: "pending approvals", run: judgeApprovals, optional: true},
+	{name: "trust policies", run: plain(judgeTrust), optional: true, ownAccount: true},
+	{name: rootKeyCheck, run: judgeRootKey, ownAccount: true},
+}
+
+// doctor holds the state of one diagnosis.
+type doctor struct {
+	Diagnosis
+	report  *status.Report
+	client  *client.Client
+	members []kms.Member
+}
+
+// plain adapts a check that needs only the report and a client.
+func plain(run func(context.Context, *status.Report, *client.Client) error) func(context.Context, *doctor) error {
+	return func(ctx context.Context, d *doctor) error { return run(ctx, d.report, d.client) }
+}
+
+// runChecks runs all checks. If blocked is not nil, it lists them as not checked for that reason instead.
+func (d *doctor) runChecks(ctx context.Context, blocked error) {
+	var partial []string
+	for _, c := range checks {
+		err := blocked
+		if err == nil && c.needsMembers && d.Bearing == nil {
+			err = errors.New("the member list is unavailable")
+		}
+		if err == nil {
+			err = c.run(ctx, d)
+		}
+		if kms.CodeOf(err) == kms.CodeUnauthenticated { // More failures would only trigger the node's back-off.
+			blocked = errors.New("no valid credentials")
+		}
+		if err != nil {
+			d.report.Skip(c.name, cli.OneLine(err))
+			d.Incomplete = d.Incomplete || !c.optional
+		} else if c.ownAccount {
+			partial = append(partial, c.name)
+		}
+	}
+	if len(partial) == 0 {
+		return
+	}
+	if all, err := d.client.ListAccounts(ctx, &kms.ListRequest{Limit: 2}); err != nil || len(all.Accounts) > 1 {
+		d.report.Skip(strings.Join(partial, " and ")+" in other accounts", "run doctor as an identity in each account")
+	}
+}
+
+func judgeMembers(ctx context.Context, d *doctor) error {
+	answer, err := d.client.Members(ctx)
+	if err == nil {
+		d.members = answer.Members
+		d.report.JudgeUnasked(d.members)
+		d.Bearing = d.report.JudgeMembers(d.members)
+	}
+	return err
+}
+
+func judgeUnasked(_ context.Context, d *doctor) error {
+	var names []string
+	for _, m := range slices.DeleteFunc(slices.Clone(d.members), d.report.Asked) {
+		names = append(names, m.Name)
+	}
+	if len(names) > 0 {
+		return errors.New("add " + strings.Join(names, ", ") + " to check their disks, memory and certificates")
+	}
+	return nil
+}
+
+func judgeUnsealKeys(ctx context.Context, d *doctor) error {
+	added, err := d.client.GetAutoUnseal(ctx)
+	if err == nil {
+		d.report.JudgeUnsealKeys(added.Keys, d.members)
+	}
+	return err
+}
+
+func judgeLimits(ctx context.Context, d *doctor) error {
+	s, err := d.client.GetClusterStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if len(s.Limits) == 0 {
+		return errors.New("this check requires nodes that run release 5 or later")
+	}
+	d.report.JudgeLimits(s.Limits)
+	return nil
+}
+
+// approvalsLevel is the lowest level at which approvals can be on.
+const approvalsLevel = 5
+
+func judgeApprovals(ctx context.Context, d *doctor) error {
+	if l := d.report.Level; d.report.Approvals != nil || l != nil && l.Taken < approvalsLevel {
+		return nil
+	}
+	// The metrics do not distinguish approvals that are off from those that cannot be read.
+	list, err := d.client.ListApprovals(ctx, &ceremony.ListApprovalsRequest{})
+	if err != nil {
+		return err
+	}
+	if !list.Enabled {
+		d.Recommended = append(d.Recommended, kms.Finding{Check: "approvals_off",
+			Text:   "approvals are off, so one stolen credential can destroy keys and secrets",
+			Advice: "require two people for that: see 'lockstep approval enable --help'"})
+		return nil
+	}
+	s, err := d.client.GetClusterStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if s.Approvals == nil {
+		return errors.New("no node reports the approval status; run 'lockstep approval list'")
+	}
+	d.report.JudgeApprovals(s.Approvals)
+	return nil
+}

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// intercepted returns a flag that sends a command's requests past a callback.
+func (p person) intercepted(before func(*http.Request)) string {
+	target, _ := url.Parse(p.env["LOCKSTEP_ADDR"])
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		before(r)
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	p.t.Cleanup(s.Close)
+	return " --addr " + s.URL
+}
+
+func TestSecretEnvFiles(t *testing.T) {
+	root := newRoot(t)
+	root.piping("#OLD=c\nexport A=\"it's\\r\\n\"").does("secret put kv/a --env-file -")
+	root.piping("B=$A").does("secret patch kv/a --env-file -")
+	root.piping(root.does("secret get kv/a -o env")).does("secret put kv/b --env-file -")
+	root.piping("").gets(1, "secret put kv/b --env-file -", "nothing was written")
+	root.piping("A=1\nA=2").gets(1, "secret put kv/b --env-file -", "line 2")
+	root.piping("A=1").gets(1, "secret put kv/b", "--env-file")
+	root.gets(2, "secret put kv/b a=b --env-file -", "cannot be used")
+	root.gets(2, "secret put kv/b --env-file a --env-file b", "one file")
+	root.gets(2, "secret put kv/b --env-file=", "takes one file")
+	root.gets(2, "secret get kv/b -o env --field A", "cannot be used")
+	root.gets(0, "secret get kv/b", `{"A":"it's\r\n","B":"$A"}`)
+	for _, file := range []string{"A_SECRET_ID=a\nB_SECRET_ID=b", "#SECRET_ID=a", "SECRET_ID="} {
+		root.piping(file).gets(1, "role secret-id import shop", "exactly one")
+	}
+}
+
+func TestSecretPutNamesDroppedFields(t *testing.T) {
+	root := newRoot(t)
+	noRead := root.intercepted(func(r *http.Request) {
+		if r.Method == http.MethodGet {
+			t.Error("needless read of", r.URL)
+		}
+	})
+	root.does("secret put kv/a user=u password=a"+noRead, "secret put kv/b a=b", "secret put kv/b --random a"+noRead)
+	_, _, said := lockstep(t, root.env, "", "secret", "put", "kv/a", "password=b")
+	if !strings.Contains(said, `dropped the fields ["user"]`) {
+		t.Fatal(said)
+	}
+	root.does(strings.TrimPrefix(strings.Split(said, "'")[1], "lockstep"), "secret patch kv/a password=b")
+	root.gets(0, "secret get kv/a", `{"password":"b","user":"u"}`)
+	if _, _, said := lockstep(t, root.env, "", "secret", "put", "kv/b", "a=c", "b=c"); said != "" {
+		t.Error(said)
+	}
+	root.does("secret delete kv/b")
+	root.gets(0, "secret put kv/b a=b", "could not be")
+	root.does("secret update kv/b --max-versions 1")
+	root.gets(0, "secret put kv/b a=b"+noRead, "is destroyed")
+}
+
+func TestSecretPatchAndRollback(t *testing.T) {
+	root := newRoot(t)
+	const first = `{"z": [1.10, "<\u00e4"], "old": 1, "a": null}`
+	root.piping(first).does("secret put kv/a", "secret update kv/a --cas-required")
+	for range 2 {
+		root.gets(0, "secret patch kv/a b=c --idempotency-key 0123456789abcdef", "VERSION  2")
+	}
+	root.does("secret patch kv/a --remove old")
+	root.gets(1, "secret patch kv/a --remove old", "lacks")
+	root.gets(2, "secret patch kv/a a=b --remove a", "both")
+	root.gets(1, "secret patch kv/a a=b --cas 1", "nothing was written")
+	root.gets(2, "secret patch kv/a", "FIELD=VALUE")
+	root.gets(2, "secret rollback kv/a", "--version")
+	root.gets(0, "secret get kv/a", `{"a":null,"b":"c","z":[1.10, "<\u00e4"]}`)
+	root.does("secret delete kv/a", "secret rollback kv/a --version 1", "secret update kv/a --cas-required=false")
+	root.gets(0, "secret get kv/a", first)
+
+	overtaken := root.intercepted(func(r *http.Request) {
+		if r.Method != http.MethodGet {
+			root.does("secret put kv/a other=writer")
+		}
+	})
+	root.gets(1, "secret patch kv/a a=b"+overtaken, "nothing was written")
+	root.gets(1, "secret rollback kv/a --version 1"+overtaken, "nothing was written")
+}
+
+func TestSecretGetIntoFile(t *testing.T) {
+	root, file := newRoot(t), filepath.Join(t.TempDir(), "out")
+	printed := root.piping("x\r\n").does("secret put kv/a a-b=-", "secret get kv/a --field a-b --out "+file)
+	for _, failing := range []string{"kv/a --field b", "kv/none --field a-b", "kv/a -o env"} {
+		root.gets(1, "secret get --out "+file+" "+failing, "")
+	}
+	got, _ := os.ReadFile(file)
+	if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 || string(got) != "x\r\n" || printed != "" {
+		t.Errorf("%q, %q, %v, %v", got, printed, info, err)
+	}
+}
