@@ -41,7 +41,7 @@ func TestAutoUnseal(t *testing.T) {
 	const page = "../docs/operations/key-shares.md"
 	r.mustRun(strings.ReplaceAll(pageBlock(t, page, "### Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
 	waitUnsealState(r.c, nodes[0], ceremony.AutoUnsealMissing)
-	add := pageBlock(t, page, "that the nodes name:")
+	add := pageBlock(t, page, "each distinct key:")
 	for _, n := range []*testcluster.Node{nodes[0], nodes[2]} {
 		r.mustRun(add[0]+" --addr "+n.APIAddr, r.c.Shares)
 	}

@@ -109,7 +109,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			ended <- said
 		}()
 		restart(spare)
-		if said := <-ended; !strings.Contains(said, "has the place of") {
+		if said := <-ended; !strings.Contains(said, "has replaced") {
 			t.Fatalf("replacing says: %s", said)
 		}
 		c.Nodes = []*testcluster.Node{c.Nodes[0], c.Nodes[1], spare}
@@ -161,7 +161,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		c.Eventually(30*time.Second, "the nodes listen", func(context.Context) error {
 			if said, err := o.run(nil, docCommands(t, "recovery.md", "When all disks are lost")[0]...); err == nil ||
 				!strings.Contains(said,
-					"missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
+					"missing: "+gone.Name+". Remove permanently lost machines from 'peers'") {
 				return notYet("with a node in 'peers' that is gone it says: %s, %v", said, err)
 			}
 			return nil

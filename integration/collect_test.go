@@ -99,9 +99,9 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 	id := regexp.MustCompile(`COLLECTION ID +(\S+)`).FindStringSubmatch(h.done(rekey+" --collect", old[0], "1 of 3"))
 	h.done("operator cancel-collect "+id[1], "", "wiped")
 	h.done(rekey+" --collect", old[1], "1 of 3 shares")
-	h.refused(rekey+" --collect", old[1], "submitted before")
+	h.refused(rekey+" --collect", old[1], "counts only once")
 	h.refused(rekey+" --collect", old[2][:len(old[2])-1], "share")
-	h.refused(rekey+" --shares-only --collect", old[2], "other terms")
+	h.refused(rekey+" --shares-only --collect", old[2], "different parameters")
 	h.done("operator rekey status", "", "1 of 3 shares")
 	var made struct{ Shares []string }
 	// Files without a final newline are joined by cat with nothing between them.
@@ -116,15 +116,15 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 
 	merge := "operator snapshot merge " + backup
 	h.done(merge+" --collect", old[0], "adds what the cluster lacks")
-	h.refused(merge+" --collect --key alias/other", old[1], "other terms")
-	h.refused(merge+" --collect --secret other", old[1], "other terms")
+	h.refused(merge+" --collect --key alias/other", old[1], "different parameters")
+	h.refused(merge+" --collect --secret other", old[1], "different parameters")
 	h.collect(merge+" --yes", old[1:3], "nothing to add")
 	h.done(merge+" --preview", old[0], "0 of 3 shares") // The shares were spent.
 
 	restore := "operator snapshot restore " + backup
 	h.refused(restore+" --collect", c.Shares[0], "share")
 	h.done(restore+" --drill --collect", old[0], "only tried")
-	h.refused(restore+" --yes --collect", old[1], "other terms")
+	h.refused(restore+" --yes --collect", old[1], "different parameters")
 	h.collect(restore+" --drill", old[1:3], "nothing was changed")
 
 	var root struct {

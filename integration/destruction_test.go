@@ -76,13 +76,15 @@ func TestDestruction(t *testing.T) {
 	until("logs and snapshots that have moved on", func(left string) bool { return left == s.Nodes[0].Name+" backups\n" })
 	gone := s.Followers()[0]
 	check(t, gone.Stop())
-	until("a node that is stopped", func(left string) bool { return strings.Contains(left, gone.Name+" it does not answer\n") })
+	until("a node that is stopped", func(left string) bool {
+		return strings.Contains(left, gone.Name+" it does not respond\n")
+	})
 }
 
 // destructionCommands returns the two commands of docs/operations/backups.md: for all deleted keys, and for one.
 func destructionCommands(t *testing.T) []string {
 	t.Helper()
-	lines := pageBlock(t, "../docs/operations/backups.md", "## What is left of a deleted key")
+	lines := pageBlock(t, "../docs/operations/backups.md", "## Remaining copies of deleted keys")
 	if len(lines) != 2 {
 		t.Fatalf("the page has %q", lines)
 	}

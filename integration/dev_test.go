@@ -156,7 +156,8 @@ func TestDev(t *testing.T) {
 
 	second := exec.Command(testcluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--env-file", envFile)
 	out, err := second.CombinedOutput()
-	if err == nil || second.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), fmt.Sprintf("127.0.0.1:%d is taken", base)) {
+	if err == nil || second.ProcessState.ExitCode() != 1 ||
+		!strings.Contains(string(out), fmt.Sprintf("127.0.0.1:%d is in use", base)) {
 		t.Errorf("a second dev on the same ports: %v\n%s", err, out)
 	}
 	if _, err := os.Stat(envFile); err != nil {
@@ -224,13 +225,13 @@ func TestDev(t *testing.T) {
 	other, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+202))
 	check(t, err)
 	defer other.Close()
-	taken := other.Addr().String() + " is taken"
+	taken := other.Addr().String() + " is in use"
 	insisting := exec.CommandContext(background(t), restart.Path, "dev", "--vault", "--base-port", strconv.Itoa(base))
 	if out, _ := insisting.CombinedOutput(); !strings.HasPrefix(string(out), "lockstep: "+taken) {
 		t.Errorf("dev --vault without its ports: %s", out)
 	}
 	again := startDev(t, base, filepath.Join(dir, "data"), envFile)
-	if again.env["VAULT_ADDR"] != "" || !strings.Contains(again.out.String(), "Vault's API is off: "+taken) {
+	if again.env["VAULT_ADDR"] != "" || !strings.Contains(again.out.String(), "Vault API is off: "+taken) {
 		t.Errorf("dev without the ports for Vault's API has VAULT_ADDR=%s:\n%s", again.env["VAULT_ADDR"], again.out)
 	}
 	if err := roundTrip(background(t), key, again.client(again.addrs()[0]), again.client(again.addrs()[1])); err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -121,4 +122,31 @@ func TestDoctor(t *testing.T) {
 	n.Start()
 	n.Unseal()
 	until("nothing after the node was replaced")
+}
+
+// Doctor names the resources of the operator account only, and the metrics name none.
+func TestDoctorNamesTheFullestHolder(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{})
+	a, err := c.Client().CreateAccount(t.Context(), &kms.CreateAccountRequest{AccountID: "111122223333"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tenant := c.NewClient(a.AccessKeyID, string(a.SecretAccessKey), c.Nodes[0])
+	for i, owner := range []*client.Client{tenant, c.Client()} {
+		key := createKey(t, owner, "")
+		for range 23 + i {
+			if _, err := owner.RotateKeyOnDemand(t.Context(), &kms.KeyRequest{KeyID: key}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		out, _ := command(t.Context(), t, c, "doctor")
+		if !strings.Contains(out, "of at most 25 on-demand") || strings.Contains(out, key) == (owner == tenant) ||
+			!strings.Contains(out, "in other accounts") {
+			t.Error(out)
+		}
+		if regexp.MustCompile("limit_used_ratio.*" + key).Match(metricsOf(t, c.Nodes[0])) {
+			t.Error("the gauge names the key")
+		}
+	}
 }

@@ -197,7 +197,7 @@ func TestRecoverLeavesReminders(t *testing.T) {
 	o.survivor.Start()
 	o.survivor.Unseal()
 	o.survivor.WaitServing()
-	o.wantText(false, "key disable "+o.early+" --wait all --wait-timeout 1s", "may serve without end")
+	o.wantText(false, "key disable "+o.early+" --wait all --wait-timeout 1s", "may serve indefinitely")
 
 	kept := o.lost[0].DataDir() + ".kept"
 	check(t, os.Rename(o.lost[0].DataDir(), kept))
@@ -229,7 +229,7 @@ func TestRestoreAfterRecovery(t *testing.T) {
 	before, after := filepath.Join(t.TempDir(), "before"), filepath.Join(t.TempDir(), "after")
 	o.wantText(true, "operator snapshot save "+before)
 	o.wantText(true, "operator snapshot merge --yes --repeat-revocations --wait-timeout 1s "+kept,
-		"bound ends: "+lost.Name)
+		"leases expire: "+lost.Name)
 	o.wantText(true, "operator snapshot save "+after)
 	restore := func(backup, want string, reminds bool) {
 		t.Helper()
@@ -240,7 +240,7 @@ func TestRestoreAfterRecovery(t *testing.T) {
 			t.Errorf("after restoring %s: %s", backup, said)
 		}
 	}
-	restore(after, "bound ends: "+lost.Name, false)
+	restore(after, "leases expire: "+lost.Name, false)
 	s.passed.Add(int64(3 * time.Minute)) // The replaced node's lease expires.
 	o.survivor.WaitServing()
 	restore(before, "every node is sealed", true)
@@ -309,5 +309,5 @@ func TestLeaseOutlastsRestoreOfShorterBound(t *testing.T) {
 	rest[0].WaitServing()
 	r.wantText(false, "key disable "+key+" --wait all --wait-timeout 2s"+at, "old state: "+far.Name)
 	check(t, roundTrip(background(t), key, far.Client(), far.Client()))
-	r.wantText(true, "operator snapshot restore --yes --wait-timeout 1s "+backup+at, "bound ends: "+far.Name)
+	r.wantText(true, "operator snapshot restore --yes --wait-timeout 1s "+backup+at, "leases expire: "+far.Name)
 }

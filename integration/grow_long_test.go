@@ -66,7 +66,7 @@ func TestGrowAndShrink(t *testing.T) {
 		replaced <- said
 	}()
 	join(c.Nodes[5])
-	if said := <-replaced; !strings.HasSuffix(said, "node-5 has the place of node-2.\n") {
+	if said := <-replaced; !strings.HasSuffix(said, "node-5 has replaced node-2.\n") {
 		t.Errorf("replacing says: %s", said)
 	}
 	waitForVoters(t, c, c.Nodes[0], c.Nodes[1], c.Nodes[5])

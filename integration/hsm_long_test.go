@@ -119,7 +119,7 @@ func TestHSMByThePage(t *testing.T) {
 	h.install("pkcs11-tool", watchedTool)
 	h.shell(`mkdir tokens away; echo "directories.tokendir = $PWD/tokens" >softhsm.conf
 		softhsm2-util --init-token --free --label lockstep --pin 123456 --so-pin 12345678`, "")
-	h.shell(h.block("Make the key", 0), "")
+	h.shell(h.block("Create the key", 0), "")
 	h.shell(h.block("Set up each node", 0), "123456\n")
 	_, name, _ := strings.Cut(h.shell(h.block("Set up each node", 1), ""), "The key is exec:")
 	name = "exec:" + strings.TrimSuffix(name, ".\n")

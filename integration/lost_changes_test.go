@@ -13,14 +13,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The upgrade page finds a term with two leaders in the audit trails. A cluster that begins anew beside its old trails
+// The changelog finds a term with two leaders in the audit trails. A cluster that begins anew beside its old trails
 // leaves the same records.
 func TestCheckingForLostChangesByThePage(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("jq"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("jq is not installed")
 	}
-	const page, section = "deploy/upgrades.md", "Checking for lost changes"
+	const page, section = "../CHANGELOG.md", "1.4.0 (release 4) - 2026-12-30"
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	twoLeaders := func(ctx context.Context, env ...string) (string, error) {
 		script := strings.Split(pageSection(t, page, section), "```\n")[1]

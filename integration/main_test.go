@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -198,13 +199,12 @@ func (l *load) halt() {
 // end stops the load and fails the test if an operation failed.
 func (l *load) end(t testing.TB) {
 	t.Helper()
+	// A load that has only just started may not have been scheduled yet.
+	wait.Until(t, "the load has sent a request", func() bool { return l.done.Load()+l.failed.Load() > 0 })
 	l.halt()
 	t.Logf("%d requests, %d of them repeated by the client, %d failed", l.done.Load()+l.failed.Load(), l.repeated.Load(), l.failed.Load())
 	if l.failed.Load() > 0 {
 		t.Errorf("%d of %d operations failed, the first: %s", l.failed.Load(), l.done.Load()+l.failed.Load(), *l.first.Load())
-	}
-	if l.done.Load() == 0 {
-		t.Error("the load did nothing")
 	}
 }
 

@@ -78,7 +78,7 @@ func TestRestoreByMistakeIsUndone(t *testing.T) {
 	}
 	merges(4, elsewhere, "--dry-run")
 	merges(2, copied, "--key", keys[1], "--yes")
-	for _, section := range []string{"What was destroyed on purpose", "Merging"} {
+	for _, section := range []string{"Recovering a deleted key or secret", "Merging"} {
 		for _, command := range docCommands(t, "recovery.md", section) {
 			o.must(nil, command...)
 		}

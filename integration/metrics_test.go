@@ -22,6 +22,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -130,6 +131,7 @@ var labelValues = map[string][]string{
 	"key_state": {"Enabled", "Disabled", "PendingDeletion", "PendingReplicaDeletion", "PendingImport"},
 	"directory": {"data", "audit", "audit:/mnt"},
 	"queue":     {"serving", "waiting", "system", "proposals", "flights", "forwards", "confirmations"},
+	"warning":   {limits.Problem, limits.Reminder, limits.Silent},
 	"job":       {"lockstep"},
 }
 
@@ -256,10 +258,17 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	createKey(t, tenant, strings.Repeat("x", 8000))
+	var shares []kms.SensitiveString
+	for _, share := range c.Shares {
+		shares = append(shares, kms.SensitiveString(share))
+	}
+	if _, err := c.Client().EnableApprovals(t.Context(), servicetest.EnableApprovalsRequest(shares...)); err != nil {
+		t.Fatal(err)
+	}
 	var all map[string]*dto.MetricFamily
 	c.Eventually(time.Minute, "a scrape of the leader", func(context.Context) error {
-		if all = families(t, c); all["lockstep_site_members_healthy"] == nil {
-			return notYet("no node tells of the sites")
+		if all = families(t, c); all["lockstep_site_members_healthy"] == nil || all["lockstep_approvers"] == nil {
+			return notYet("no node reports the sites and the approvers")
 		}
 		return nil
 	})

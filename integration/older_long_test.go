@@ -23,7 +23,7 @@ import (
 )
 
 // startNewestWorld starts a node of this release that holds the data of every level.
-func startNewestWorld(t *testing.T) *testcluster.Cluster {
+func startNewestWorld(t *testing.T) *world {
 	t.Helper()
 	proxy := startKeyStoreProxy(t)
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: func(i int, cfg *config.Node) {
@@ -36,14 +36,15 @@ func startNewestWorld(t *testing.T) *testcluster.Cluster {
 		}
 		return nil
 	})
-	newWorld(t, c, oidctest.New(t)).addLevels(level.Newest, proxy)
-	return c
+	w := newWorld(t, c, oidctest.New(t))
+	w.addLevels(level.Newest, proxy)
+	return w
 }
 
 // TestRelease4SavesThisRelease checks that release 4's command saves a backup that this release can restore.
 func TestRelease4SavesThisRelease(t *testing.T) {
 	t.Parallel()
-	c := startNewestWorld(t)
+	c := startNewestWorld(t).c
 	file := filepath.Join(t.TempDir(), "backup")
 	for _, verb := range []string{"save", "verify", "inspect"} {
 		if said, err := snapshotOfRelease(t, 4, c, verb, file); err != nil {
@@ -57,7 +58,7 @@ func TestRelease4SavesThisRelease(t *testing.T) {
 // this release can use their files.
 func TestRelease3SavesThisRelease(t *testing.T) {
 	t.Parallel()
-	c := startNewestWorld(t)
+	c := startNewestWorld(t).c
 	o := operator{t: t, c: c}
 	var file string
 	for _, release := range []int{2, 3} {

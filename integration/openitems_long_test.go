@@ -40,7 +40,7 @@ func TestPlainMergeKeepsTheReminder(t *testing.T) {
 	o.follow("When the majority is down", 2)
 	o.survivor.WaitServing()
 	merge := "operator snapshot merge --yes " + o.lost[0].DataDir()
-	o.wantText(true, merge, "its reminder stays", "--repeat-revocations")
+	o.wantText(true, merge, "keeps reporting that node", "--repeat-revocations")
 	o.wantText(false, "doctor", "not merged yet, from "+o.lost[0].Name)
 	o.wantText(true, merge+" --repeat-revocations", "open-item accept")
 	o.wantText(false, "doctor", "not merged yet, from "+o.lost[1].Name, "open items")

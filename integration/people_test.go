@@ -373,6 +373,22 @@ func roleTries() map[*kms.Operation][]try {
 		kms.OpDeleteSecretID: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
 			return cl.DeleteSecretID(ctx, &kms.DeleteSecretIDRequest{Name: name, Accessor: "any"})
 		}, false),
+		kms.OpDescribeAccess: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.DescribeAccess(ctx, &kms.AccessRequest{Name: "role/" + name}))
+		}, false),
+		kms.OpSuspendAccess: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.SuspendAccess(ctx, &kms.AccessRequest{Name: "role/" + name}))
+		}, false),
+		kms.OpResumeAccess: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.ResumeAccess(ctx, &kms.AccessRequest{Name: "role/" + name}))
+		}, false),
+		kms.OpListAccess: named(func(ctx context.Context, cl *client.Client, _ string, of *tenantRefs) error {
+			return errOnly(cl.ListAccess(ctx, &kms.ListAccessRequest{PrincipalARN: of.arnOf("user")}))
+		}, false),
+		kms.OpWhoCanAccess: named(func(ctx context.Context, cl *client.Client, _ string, of *tenantRefs) error {
+			return errOnly(cl.WhoCanAccess(ctx,
+				&kms.WhoCanAccessRequest{Resource: "kv/", Action: "kv:GetSecret", PrincipalARN: of.arnOf("user")}))
+		}, false),
 		kms.OpRevokeSessions: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
 			return errOnly(cl.RevokeSessions(ctx, &kms.RevokeSessionsRequest{Name: name}))
 		}, false),

@@ -33,7 +33,7 @@ type takenOver struct {
 }
 
 // startTakenOver returns with the link back, and the nodes of site a stopped.
-func startTakenOver(t *testing.T) *takenOver {
+func startTakenOver(t *testing.T, duringCut ...func(*takenOver)) *takenOver {
 	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Config: func(i int, c *config.Node) {
 		if c.Site = "a"; i == 3 {
 			c.Site = "b"
@@ -43,6 +43,7 @@ func startTakenOver(t *testing.T) *takenOver {
 	w := &takenOver{rekeying: &rekeying{t: t, c: c}, a: c.Nodes[:3], b: c.Nodes[3]}
 	waitSites(c, w.b, func(a, b kms.Site) bool { return a.Up == 3 && b.Up == 1 })
 	w.revoked = createKey(t, c.ClientOf(w.b), "both have it")
+	waitAnchored(c, w.b, c.Nodes...) // The failover would lose an audit key that has not reached site b.
 	c.Net.Isolate(w.b)
 	w.mustRun("lockstep secret put kv/leaked a=b --addr "+w.a[0].APIAddr, nil)
 	check(t, w.a[0].Stop())
@@ -54,6 +55,9 @@ func startTakenOver(t *testing.T) *takenOver {
 	err = old.DestroySecret(background(t), &kms.SecretRequest{Name: "kv/leaked"})
 	check(t, err)
 	w.mustRun("lockstep key disable "+w.revoked+" --wait none", nil)
+	for _, change := range duringCut {
+		change(w)
+	}
 	check(t, errors.Join(w.a[1].Stop(), w.a[2].Stop()))
 	w.mustRefuse("lockstep operator failover --yes", c.Shares, "named sites")
 	w.mustRun("lockstep operator site failover b --yes", c.Shares)
@@ -100,8 +104,8 @@ func TestRejoin(t *testing.T) {
 	w.mustRefuse(rejoinA+" --yes", shares, "does not respond")
 	w.mustRefuse(rejoinA+" --yes --give-up "+w.a[0].Name, shares[:1], "1 of the 3")
 	w.mustRefuse(rejoinA+" --yes --give-up typo", shares, "No node called typo")
-	w.mustRefuse("lockstep operator site rejoin b --yes", shares, "comes back: a")
-	w.mustRefuse("lockstep operator rejoin --yes", shares, "comes back: a")
+	w.mustRefuse("lockstep operator site rejoin b --yes", shares, "returning site: a")
+	w.mustRefuse("lockstep operator rejoin --yes", shares, "returning site: a")
 	for _, n := range w.a { // Emptied by hand, these nodes would form a cluster of their own.
 		n.Config.Peers = n.Config.Peers[:3]
 	}
@@ -178,7 +182,7 @@ func TestUnmergedNodesAreRemembered(t *testing.T) {
 
 	w.mustRun("lockstep operator snapshot merge --yes --repeat-revocations "+kept, shares)
 	check(t, removed.Stop())
-	w.says("lockstep operator snapshot merge --yes "+removed.DataDir(), shares, "no longer had")
+	w.says("lockstep operator snapshot merge --yes "+removed.DataDir(), shares, "missing from newer data")
 	w.mustRefuse("lockstep secret get kv/leaked", nil, "not_found")
 	w.wantUnmerged(removed, dead)
 	w.says(rejoinA+" --yes --give-up "+removed.Name+" --give-up "+dead.Name, shares, "GIVEN UP")

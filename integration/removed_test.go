@@ -24,7 +24,7 @@ var allowCommand = regexp.MustCompile(`lockstep operator allow ([a-z0-9.-]+) --k
 // an operator runs the command from its log.
 func TestRemovedNodeStaysOut(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{Config: longRaftTimeouts})
 	ctx := background(t)
 	n := c.Followers()[0]
 	if err := c.Leader().Client().RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.Name}); err != nil {

@@ -30,7 +30,8 @@ func TestNewCAOfOneNode(t *testing.T) {
 	first.Renew()
 	c.Eventually(30*time.Second, "the new certificate is refused", func(ctx context.Context) error {
 		first.Renew()
-		if h, err := first.Client().Health(ctx); err != nil || !strings.Contains(h.Warning, "trusted still") || !strings.Contains(h.Warning, "stays in use") {
+		if h, err := first.Client().Health(ctx); err != nil || !strings.Contains(h.Warning, "still trusted") ||
+			!strings.Contains(h.Warning, "stays in use") {
 			return notYet("%+v, %v", h, err)
 		}
 		return nil

@@ -37,7 +37,7 @@ func TestRsyslog(t *testing.T) {
 	section := func(name string) []string {
 		return strings.Split(local.Replace(pageSection(t, "operations/audit.md", name)), "```")
 	}
-	sending, verifying := section("Sending records elsewhere"), section("Verify")
+	sending, verifying := section("Forwarding records"), section("Verifying the audit log")
 	run := func(block, command string) string {
 		t.Helper()
 		_, args, _ := strings.Cut(block, "lockstep "+command)

@@ -77,15 +77,15 @@ func TestSitesByThePage(t *testing.T) {
 		defer keepCalling(t, func() error { return roundTrip(ctx, key, app, app) })()
 	}
 
-	back := pageBlock(t, sitesPage, "## The way back")
+	back := pageBlock(t, sitesPage, "## Failback")
 	stop := keepCalling(t, func() error {
 		_, err := a[0].Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		return err
 	})
-	run(pageBlock(t, sitesPage, "## A planned switch")[0], back[2])
+	run(pageBlock(t, sitesPage, "## Planned switchover")[0], back[2])
 	stop()
 
-	takeOver := pageBlock(t, sitesPage, "## Taking over")
+	takeOver := pageBlock(t, sitesPage, "## Failover")
 	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "needs no failover")
 	for _, near := range a {
 		for _, far := range b {
@@ -97,7 +97,7 @@ func TestSitesByThePage(t *testing.T) {
 	rekey := "lockstep operator rekey --shares 2 --threshold 2 --shares-only -o json"
 	check(t, json.Unmarshal([]byte(r.mustRun(rekey, c.Shares)), &next))
 	waitSites(c, a[0], func(_, b kms.Site) bool { return b.Away })
-	r.mustRefuse("lockstep operator rekey finish", next.Shares, "Site b is away")
+	r.mustRefuse("lockstep operator rekey finish", next.Shares, "Site b is unreachable")
 	run("lockstep operator rekey cancel")
 	check(t, a[2].Stop())
 	a[2].Start()
@@ -184,7 +184,7 @@ func TestPeersWithoutTheOtherSiteAreReported(t *testing.T) {
 	a[0].WaitServing()
 	for i, n := range a {
 		h, err := n.Client().Health(background(t))
-		if err != nil || strings.Contains(h.Warning, "setting peers") != (i == 0) {
+		if err != nil || strings.Contains(h.Warning, "'peers' setting") != (i == 0) {
 			t.Errorf("%s says %+v, %v", n.Name, h, err)
 		}
 	}

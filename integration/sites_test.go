@@ -75,7 +75,7 @@ func TestOldSiteRunsBeforeTheLinkIsBack(t *testing.T) {
 	old.Start()
 	old.Unseal()
 	old.WaitServing()
-	r.says("key disable "+key, true, "took over: "+old.APIAddr, "left behind at site a")
+	r.says("key disable "+key, true, "by a failover: "+old.APIAddr, "left behind at site a")
 	_, err := b[0].Client().Encrypt(background(t), &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
 	if kms.CodeOf(err) != kms.CodeKeyDisabled {
 		t.Errorf("the key is not disabled at the site that took over: %v", err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
@@ -18,9 +19,22 @@ func TestStopIsToldFirst(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, c *config.Node) {
 		c.StopDelay = time.Minute
+		c.VaultListen = freeport.Addr(t)
 	}})
 	n := c.Leader()
 	key := createKey(t, n.Client(), "served to the end")
+	wantVaultToClose := func(want bool) {
+		t.Helper()
+		a, err := http.Get("http://" + n.Config.VaultListen + "/v1/sys/seal-status")
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.Body.Close()
+		if a.Close != want {
+			t.Errorf("Vault's API closes the connection: %t, want %t", a.Close, want)
+		}
+	}
+	wantVaultToClose(false)
 	if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -43,6 +57,7 @@ func TestStopIsToldFirst(t *testing.T) {
 		}
 		return nil
 	})
+	wantVaultToClose(true)
 	if err := roundTrip(background(t), key, n.Client(), n.Client()); err != nil {
 		t.Errorf("while the node is stopping: %v", err)
 	}

@@ -402,6 +402,46 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			_, err := cl.DismissOpenItems(ctx, &ceremony.OpenItemsRequest{IDs: []string{strings.Repeat("0a", 8)}})
 			return err
 		},
+		kms.OpEnableApprovals: func(ctx context.Context, cl *client.Client) error {
+			q := &ceremony.EnableApprovalsRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+			_, err := cl.EnableApprovals(ctx, q)
+			return err
+		},
+		kms.OpDisableApprovals: func(ctx context.Context, cl *client.Client) error {
+			q := &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+			_, err := cl.DisableApprovals(ctx, q)
+			return err
+		},
+		kms.OpListApprovals: func(ctx context.Context, cl *client.Client) error {
+			q := &ceremony.ListApprovalsRequest{}
+			_, err := cl.ListApprovals(ctx, q)
+			return err
+		},
+		kms.OpDescribeApproval: func(ctx context.Context, cl *client.Client) error {
+			q := &ceremony.DescribeApprovalRequest{ID: strings.Repeat("0a", 8)}
+			_, err := cl.DescribeApproval(ctx, q)
+			return err
+		},
+		kms.OpApproveRequests: func(ctx context.Context, cl *client.Client) error {
+			q := &ceremony.SignApprovalsRequest{IDs: []string{strings.Repeat("0a", 8)}, Signature: "x"}
+			_, err := cl.ApproveRequests(ctx, q)
+			return err
+		},
+		kms.OpRejectRequests: func(ctx context.Context, cl *client.Client) error {
+			q := &ceremony.SignApprovalsRequest{IDs: []string{strings.Repeat("0a", 8)}, Signature: "x"}
+			_, err := cl.RejectRequests(ctx, q)
+			return err
+		},
+		kms.OpSuspendAccount: func(ctx context.Context, cl *client.Client) error {
+			q := &kms.AccountRequest{AccountID: victim.account}
+			_, err := cl.SuspendAccount(ctx, q)
+			return err
+		},
+		kms.OpResumeAccount: func(ctx context.Context, cl *client.Client) error {
+			q := &kms.AccountRequest{AccountID: victim.account}
+			_, err := cl.ResumeAccount(ctx, q)
+			return err
+		},
 		kms.OpListLockedKeys: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.ListLockedKeys(ctx, &kms.ListLockedKeysRequest{})
 			return err
@@ -449,11 +489,11 @@ var opsWithoutTarget = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, k
 	kms.OpDescribeCustomKeyStores, kms.OpUpdateSecret, kms.OpImportSecret,
 	// KMIP's names and ids are looked up in the caller's account, as the tests of service/objects show.
 	kms.OpListObjects, kms.OpRestoreObject, kms.OpRenameObject, kms.OpCreateKMIPClient, kms.OpRenewKMIPClient,
-	kms.OpRevokeKMIPClient, kms.OpListKMIPClients,
+	kms.OpRevokeKMIPClient, kms.OpListKMIPClients, kms.OpGenerateObject, kms.OpDeactivateObject,
 	// A path always means a mount of the caller's own account.
 	kms.OpCreateMount, kms.OpUpdateMount, kms.OpDeleteMount, kms.OpDescribeMount, kms.OpListMounts,
 	kms.OpCreateGroup, kms.OpCreatePolicy, kms.OpCreateOIDCProvider, kms.OpCreateTrustAnchor, kms.OpListOIDCProviders, kms.OpListTrustAnchors,
-	kms.OpCreateAccountAlias, kms.OpListAccountAliases, kms.OpDeleteAccountAlias}
+	kms.OpCreateAccountAlias, kms.OpListAccountAliases, kms.OpDeleteAccountAlias, kms.OpListSuspensions}
 
 // TestTenantsAreApart has two tenants try every operation on each other's objects, on every node. Every attempt is
 // refused with the same message as for an object that does not exist, and nothing changes.

@@ -72,16 +72,21 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		u.end()
 		return
 	}
-	if said := u.follow("Going back", 0); strings.Count(said, "an operator holds it") != 1 {
+	// A restarted node serves before the leader has recorded its release.
+	awaitLevel := func(due bool) {
+		c.Eventually(30*time.Second, "every node is known to run this release", func(ctx context.Context) error {
+			if s, err := c.Client().GetLevel(ctx); err != nil || len(s.WaitingFor) > 0 || due && s.Due == nil {
+				return notYet("%+v, %v", s, err)
+			}
+			return nil
+		})
+	}
+	awaitLevel(false)
+	if said := u.follow("Rolling back", 0); strings.Count(said, "postponed finalization") != 1 {
 		t.Errorf("holding the level: %s", said)
 	}
-	c.Eventually(30*time.Second, "every node is known to run this release", func(ctx context.Context) error {
-		if s, err := c.Client().GetLevel(ctx); err != nil || s.Due == nil {
-			return notYet("%+v, %v", s, err)
-		}
-		return nil
-	})
-	back := fmt.Sprintf("every node can return to release %d, until level %d is taken", release, release+1)
+	awaitLevel(true)
+	back := fmt.Sprintf("every node can return to release %d until level %d is finalized", release, release+1)
 	if said := u.follow("Upgrading", 0); !strings.Contains(said, back) || !strings.Contains(said, "TAKEN FROM") {
 		t.Errorf("before the level is taken: %s", said)
 	}
@@ -161,7 +166,8 @@ func (u *upgrade) checkMixed(n *testcluster.Node, release int) {
 	if _, err := u.taggedSession(n); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), runs) {
 		u.t.Errorf("a session with a field that release 1 does not know: %v", err)
 	}
-	if s, err := n.Client().DestructionStatus(ctx, &ceremony.DestructionStatusRequest{}); err != nil || strings.Count(fmt.Sprint(s.Nodes), "its release cannot tell") != 2 {
+	if s, err := n.Client().DestructionStatus(ctx, &ceremony.DestructionStatusRequest{}); err != nil ||
+		strings.Count(fmt.Sprint(s.Nodes), "its release does not report this") != 2 {
 		u.t.Errorf("what is left of keys on nodes of release 1: %+v, %v", s, err)
 	}
 }

@@ -41,9 +41,20 @@ func verifyLog(t *testing.T, checkpoint *chain.Checkpoint, log string) *verify.R
 	return r
 }
 
+// waitAnchored waits until a checkpoint names the nodes. They store their first head in the background.
+func waitAnchored(c *testcluster.Cluster, through *testcluster.Node, nodes ...*testcluster.Node) {
+	for _, n := range nodes {
+		c.Eventually(30*time.Second, n.Name+" is anchored", func(ctx context.Context) error {
+			_, _, err := anchorOf(ctx, c, through, n)
+			return err
+		})
+	}
+}
+
 // verifyTrail verifies a node's trail against the cluster's checkpoint.
 func verifyTrail(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
+	waitAnchored(c, c.Leader(), n)
 	for _, f := range verifyLog(t, checkpointOf(t, c), auditLogOf(t, n)).Faults() {
 		t.Errorf("%s: %v", n.Name, f)
 	}

@@ -96,11 +96,29 @@ func (s *transcript) sendKMIP(t *testing.T, c *testcluster.Cluster, n *testclust
 	t.Helper()
 	var request []byte
 	check(t, json.Unmarshal(q.Body, &request))
-	conn, err := tls.Dial("tcp", n.Config.KMIPListen, s.client(t, c, q.As).Transport.(*http.Transport).TLSClientConfig)
-	check(t, err)
+	conn := s.dialKMIP(t, c, n, q.As)
 	defer conn.Close()
+	result := exchangeKMIP(t, conn, request)
+	if result.Find(ttlv.ResultStatus).Number != 0 {
+		return map[string]any{"failed": true, "message": string(result.Find(ttlv.ResultMessage).Bytes)}
+	}
+	payload := result.Find(ttlv.ResponsePayload)
+	key := payload.Find(ttlv.SymmetricKey, ttlv.KeyBlock, ttlv.KeyValue, ttlv.KeyMaterial).Bytes
+	return map[string]any{"id": string(payload.Find(ttlv.UniqueIdentifier).Bytes), "key": hex.EncodeToString(key)}
+}
+
+func (s *transcript) dialKMIP(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, as string) *tls.Conn {
+	t.Helper()
+	conn, err := tls.Dial("tcp", n.Config.KMIPListen, s.client(t, c, as).Transport.(*http.Transport).TLSClientConfig)
+	check(t, err)
+	return conn
+}
+
+// exchangeKMIP sends a message, and returns the first batch item of the response.
+func exchangeKMIP(t *testing.T, conn *tls.Conn, request []byte) ttlv.Item {
+	t.Helper()
 	check(t, conn.SetDeadline(time.Now().Add(time.Minute)))
-	_, err = conn.Write(request)
+	_, err := conn.Write(request)
 	check(t, err)
 	var header [ttlv.HeaderSize]byte
 	_, err = io.ReadFull(conn, header[:])
@@ -110,11 +128,5 @@ func (s *transcript) sendKMIP(t *testing.T, c *testcluster.Cluster, n *testclust
 	check(t, err)
 	items, err := ttlv.Decode(raw)
 	check(t, err)
-	result := ttlv.ResponseMessage.Of(items...).Find(ttlv.BatchItem)
-	if result.Find(ttlv.ResultStatus).Number != 0 {
-		return map[string]any{"failed": true, "message": string(result.Find(ttlv.ResultMessage).Bytes)}
-	}
-	payload := result.Find(ttlv.ResponsePayload)
-	key := payload.Find(ttlv.SymmetricKey, ttlv.KeyBlock, ttlv.KeyValue, ttlv.KeyMaterial).Bytes
-	return map[string]any{"id": string(payload.Find(ttlv.UniqueIdentifier).Bytes), "key": hex.EncodeToString(key)}
+	return ttlv.ResponseMessage.Of(items...).Find(ttlv.BatchItem)
 }

@@ -100,6 +100,9 @@ func (w *world) addLevels(release int, proxy keyStoreProxy) {
 	if release >= 4 {
 		w.level4()
 	}
+	if release >= 5 {
+		w.level5()
+	}
 }
 
 // level2 adds the data that only a cluster of level 2 stores: secrets, an account alias and a second set of key shares.

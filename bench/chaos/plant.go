@@ -59,7 +59,7 @@ func runPlanted(ctx context.Context, o options) error {
 	asked := strings.Split(o.plant, ",")
 	for _, bug := range plant.Bugs {
 		names = append(names, bug.Name)
-		wanted := (bug.Sites || !o.sites) && (bug.Consensus || !o.consensus)
+		wanted := (bug.Sites || !o.sites) && (bug.Consensus || !o.consensus) && (bug.Hostile || !o.hostile)
 		if o.plant == "all" && wanted || slices.Contains(asked, bug.Name) {
 			bugs = append(bugs, bug)
 		}
@@ -192,7 +192,7 @@ func (h plantedBugSearch) find(ctx context.Context, bug plant.Bug) (detection, e
 	p := h.newPlayer(bug.Name)
 	defer p.close()
 	kind := options{consensus: bug.Consensus || h.consensus, careless: h.careless || bug.Careless,
-		sites: bug.Sites || h.sites && !bug.Careless}
+		sites: bug.Sites || h.sites && !bug.Careless, hostile: bug.Hostile}
 	for i := range h.schedules {
 		schedule := kind.scheduleGenerator()(h.seed + uint64(i))
 		v, err := expose(ctx, p, bug, schedule)

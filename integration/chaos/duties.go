@@ -59,7 +59,8 @@ var harmless = []string{"find-leader", "mend", "distance", "bandwidth",
 	"site-bound", "away-after", "acknowledge-sites", "rotations",
 	"cut-site", "lose-site", "return-site", "drill", "switchover", "failover", "rebuild", "merge", "release",
 	"rejoin", "auto-unseal", "backup", "spare-rights", "revoke-spare", "touch-spare", "write-secret",
-	"new-key", "rotate-key", "delete-key", "cancel-deletion", "sink", "collector", "resources", "change-metadata"}
+	"new-key", "rotate-key", "delete-key", "cancel-deletion", "sink", "collector", "resources", "change-metadata",
+	suspensionsStep, approvalsStep}
 
 // reviewDuties ends the duties that no longer hold after a step, as of the time at which the step began.
 func (r *run) reviewDuties(action string, n *node, begin time.Duration) {

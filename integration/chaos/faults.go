@@ -79,6 +79,8 @@ var actions = map[string]action{
 	"upgrade": upgrade, "downgrade": downgrade, "take-level": takeLevel,
 	"backup": saveBackup, "restore": rollBack, "lose-all": loseAll, "lose-majority": loseMajority,
 	"copy": copyDirectory, "release": release, "merge": merge(noMistake), "restore-tokens": restoreTokens,
+	approvalsStep:   enableApprovals,
+	suspensionsStep: func(*run, *node, int) error { return nil },
 
 	"new-key": newOwnedKey, "rotate-key": onOwnedKey((*run).rotateKey),
 	"delete-key": onOwnedKey((*run).deleteKey), "cancel-deletion": onOwnedKey((*run).cancelDeletion),

@@ -35,7 +35,7 @@ func Random(seed uint64) Schedule {
 	if a.IntN(4) == 0 {
 		a.addOverlapping(a.stories()...)
 	}
-	return sometimesRestoreTokens(withAuditFaults(sometimesAged(a.finish(s))))
+	return sometimesHostile(sometimesSuspensions(sometimesRestoreTokens(withAuditFaults(sometimesAged(a.finish(s))))))
 }
 
 // sometimesAged lets the time for retries pass in some schedules, so that tombstones lose their bodies. That comes

@@ -41,7 +41,8 @@ func Sites(seed uint64) Schedule {
 	if restores == "last" {
 		a.restore()
 	}
-	return withAuditFaults(a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout}))
+	s := a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
+	return sometimesSuspensions(withAuditFaults(s))
 }
 
 // Unnamed generates a schedule in which a cluster without sites loses its majority, fails over and rejoins.

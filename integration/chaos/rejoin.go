@@ -248,8 +248,10 @@ func (w *wayBack) ask(ctx context.Context, h shareHolders, q ceremony.RejoinSite
 	err = h(func(shares []kms.SensitiveString) (err error) {
 		q.KeyShares = shares
 		q.Site = w.apiName(q.Site)
-		a, err = c.RejoinSite(ctx, &q)
-		return err
+		return w.withApproval(ctx, w.asked, "give-up", func() error {
+			a, err = c.RejoinSite(ctx, &q)
+			return err
+		})
 	})
 	w.tracef("operator: rejoin of %s at %s: %+v, %v", q.Site, w.asked.name, a, err)
 	if err == nil && a.Done {

@@ -131,7 +131,11 @@ func (r *run) resetBound(ctx context.Context) error {
 var errNotConfirmed = kms.Errorf(kms.CodeDryRun, "The operator was asked, and did not agree.")
 
 // restore does the same as 'operator snapshot restore', with or without --yes.
-func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h shareHolders, yes bool) (err error) {
+func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h shareHolders, yes bool) error {
+	return r.withApproval(ctx, n, "rollback", func() error { return r.restoreOnce(ctx, n, b, h, yes) })
+}
+
+func (r *run) restoreOnce(ctx context.Context, n *node, b *savedBackup, h shareHolders, yes bool) (err error) {
 	defer func() { r.tracef("operator: restore of %s: %v", b.name, err) }()
 	c := r.users.root.clientFor(n)
 	_ = c.RekeyCancel(ctx) // Cancel any rekey that is in progress.
@@ -145,6 +149,9 @@ func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h shareHolde
 		r.noteSavedState(n, a, err)
 		if err == nil && !a.Restored {
 			return errNotConfirmed
+		}
+		if err == nil && a.PreviousState != "" && r.users.targets != nil { // Empty nodes need no approval.
+			r.recordItem(&r.history.Approvals.Uses, "rollback", b.name+" was restored")
 		}
 		return err
 	})

@@ -14,6 +14,7 @@ import (
 
 // A spare right is revoked at most once, by a step, and never granted again. So it must be gone after a rejoin,
 // whichever side revoked it. The kind "secret" stands for the first version of the secret with the right's name.
+// The kind "session" is revoked by suspending and resuming its user.
 
 // addSpareRights creates some, and waits until every node has them.
 func addSpareRights(r *run, _ *node, count int) error {
@@ -23,6 +24,9 @@ func addSpareRights(r *run, _ *node, count int) error {
 	for range count {
 		kind := pick(r.rng, "key-state", "key-policy", "grant", "user-policy", "access-key", "key-tag", "secret",
 			"secret-id")
+		if r.schedule.suspends() {
+			kind = pick(r.rng, kind, "suspension", "session")
+		}
 		spare := &right{kind: kind, name: "spare-" + r.users.uniqueString() + "-" + kind}
 		grant := spare.set(true)
 		if kind == "secret" {
@@ -41,6 +45,11 @@ func addSpareRights(r *run, _ *node, count int) error {
 		if err := r.users.setUp(grant); err != nil {
 			return err
 		}
+		if kind == "session" {
+			if err := r.users.switchToSession(spare); err != nil {
+				return err
+			}
+		}
 		r.sites.spares = append(r.sites.spares, spare)
 	}
 	return r.healAll()
@@ -51,7 +60,7 @@ func (r *right) touch(ctx context.Context, c *client.Client, o ...client.Option)
 	switch r.kind {
 	case "secret":
 		_, err = c.PutSecret(ctx, &kms.PutSecretRequest{Name: r.secret(), Value: []byte(`{}`), KeyID: r.key}, o...)
-	case "user-policy":
+	case "user-policy", "suspension", "session":
 		err = c.TagUser(ctx, &kms.TagIdentityRequest{Name: r.name, Tags: map[string]string{"seen": "yes"}}, o...)
 	default:
 		_, err = c.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionRequest{KeyID: r.key, Description: "seen"}, o...)
@@ -64,7 +73,7 @@ func (r *right) secret() string { return "spare/" + r.name }
 // object returns the end of the name under which a merge lists the right.
 func (r *right) object() string {
 	switch r.kind {
-	case "secret", "user-policy":
+	case "secret", "user-policy", "suspension", "session":
 		return r.name
 	case "grant":
 		return r.grantID
@@ -104,6 +113,8 @@ func revokeSpare(r *run, n *node, _ int) (err error) {
 	case "secret-id":
 		q := &kms.DeleteSecretIDRequest{Name: spare.name, Accessor: spare.user.id}
 		err = c.DeleteSecretID(ctx, q, client.WaitNone())
+	case "session":
+		err = suspendAndResume(ctx, c, &kms.AccessRequest{Name: spare.name})
 	case "access-key":
 		q := &kms.DeleteAccessKeyRequest{Name: spare.name, AccessKeyID: spare.user.id}
 		err = c.DeleteAccessKey(ctx, q, client.WaitNone())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
@@ -25,6 +26,8 @@ type right struct {
 	reimport change    // grants the kind "material"
 	ward     *identity // for the kind "user-tag", the access key that the user may change
 
+	ended atomic.Pointer[identity] // for the kind "suspension", the session that was ended last
+
 	closedHere bool // whether the survivors of a failover have revoked this spare right
 }
 
@@ -40,6 +43,9 @@ func (u *users) pickRights(rng *rand.Rand) []string {
 	rng.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	if rng.IntN(importOdds) == 0 {
 		kinds[0] = "material"
+	}
+	if u.schedule.suspends() {
+		kinds[2] = "suspension"
 	}
 	return kinds[:3]
 }
@@ -154,6 +160,10 @@ func (r *right) set(granted bool) change {
 			err = r.reimport(ctx, c, o...)
 		case r.kind == "material":
 			_, err = c.DeleteImportedKeyMaterial(ctx, &kms.DeleteImportedKeyMaterialRequest{KeyID: r.key}, o...)
+		case r.kind == "suspension" && granted:
+			_, err = c.ResumeAccess(ctx, &kms.AccessRequest{Name: r.name}, o...)
+		case r.kind == "suspension":
+			_, err = c.SuspendAccess(ctx, &kms.AccessRequest{Name: r.name}, o...)
 		case r.kind == "user-policy":
 			err = r.userPolicy(effect)(ctx, c, o...)
 		default:
@@ -173,10 +183,14 @@ func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 		if !transport.Pause(ctx, time.Duration(1+rng.IntN(3000))*time.Millisecond) || err != nil {
 			continue
 		}
+		session := u.sessionToEnd(ctx, rng, r)
 		op := check.Op{Object: r.kind, Verb: check.Write, Value: check.Revoked,
 			WaitAll: rng.IntN(2) == 0 && r.coversEncrypt()}
 		if u.retryChange(ctx, forkRand(rng), manyAttempts, &op, r.set(false)) != nil {
 			continue
+		}
+		if session != nil {
+			u.recordEnded(r, session, op)
 		}
 		u.count("revoked " + r.kind)
 		var tries sync.WaitGroup
@@ -217,6 +231,7 @@ func (u *users) use(ctx context.Context, rng *rand.Rand, n *node, r *right, pref
 	if changes {
 		u.count("call change-by-right-" + string(op.Outcome))
 	}
+	u.useEnded(ctx, n, r)
 }
 
 // try makes a change or an encryption that needs the permission r.

@@ -125,6 +125,9 @@ func (r *run) play() error {
 	if err := r.retryUntilOK("the last look", r.users.finalCheck); err != nil {
 		return err
 	}
+	if err := r.retryUntilOK("inspecting the targets", r.users.inspectTargets); err != nil {
+		return err
+	}
 	if err := r.salvage(); err != nil {
 		return err
 	}

@@ -40,6 +40,11 @@ func restoreTokens(r *run, _ *node, rounds int) error {
 	if err := errors.Join(r.users.addAppRole(t.role, 0), r.users.setUp(newSecretID(t.role, &t.secretID))); err != nil {
 		return err
 	}
+	if r.schedule.suspends() {
+		if err := r.retryUntilOK("suspending a secret id", t.addSuspendedToken); err != nil {
+			return err
+		}
+	}
 	for range rounds {
 		if err := r.retryUntilOK("logging in around a backup", t.logInAroundBackup); err != nil {
 			return err
@@ -87,7 +92,7 @@ func (t *tokenTrial) expect(tokens []string, valid bool) error {
 				}
 				t.count("call token-after-restore")
 				if valid != (err == nil) {
-					t.recordMisreport("token %d (in the backup: %t) is renewed at %s: %v", i, valid, n.name, err)
+					t.recordMisreport("token %d (valid in the backup: %t) is renewed at %s: %v", i, valid, n.name, err)
 				}
 			}
 		}

@@ -33,6 +33,7 @@ type users struct {
 	kmip        kmipClient
 	ownedNames  uint64    // the number of names that registerOwned has tried
 	counted     []counted // owned by keepLoggingIn
+	targets     []*target // set once approvals are on
 
 	keys        []string     // ids of the keys created so far; guarded by mu
 	signingKeys []string     // those of them that sign; guarded by mu
@@ -111,6 +112,10 @@ func (u *users) setBound(ctx context.Context, rng *rand.Rand, bound time.Duratio
 }
 
 func (u *users) start() {
+	if u.targets != nil {
+		u.startAttacks()
+		return
+	}
 	rng := newRand(u.schedule.Seed, 5)
 	for _, right := range u.rights {
 		rng := forkRand(rng)

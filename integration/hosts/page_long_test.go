@@ -111,8 +111,8 @@ func TestThreeHostsByThePage(t *testing.T) {
 		t.Errorf("other users can read, or the node can change: %s", open)
 	}
 	// The doctor also judges the free space of the machine that runs the test, so its exit status is not checked.
-	said := o.follow(strings.TrimSpace(blocks(t, installPage, "Next", 1)[0])+" || true", "")
-	if !strings.Contains(said, "kms1, kms2, kms3: no backups") || strings.Contains(said, "not looked at") {
+	said := o.follow(strings.TrimSpace(blocks(t, installPage, "Next steps", 1)[0])+" || true", "")
+	if !strings.Contains(said, "kms1, kms2, kms3: no backups") || strings.Contains(said, "not checked") {
 		t.Errorf("the doctor says: %s", said)
 	}
 	o.follow("lockstep key create --alias alias/first; echo hello | lockstep encrypt alias/first > encrypted", "")

@@ -15,6 +15,8 @@ const (
 	Durable      Rule = "durable"      // no acknowledged write is lost
 	Decrypts     Rule = "decrypts"     // every ciphertext decrypts, and every signature verifies, while its key exists
 	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key or a secret
+	Approved     Rule = "approved"     // with approvals on, nothing is destroyed without one
+	SingleUse    Rule = "single-use"   // an approval works at most once
 	Found        Rule = "found"        // no KMIP object that exists is reported as missing
 	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
 	Revocation   Rule = "revocation"   // a revocation takes effect within the bound, or at once with wait=all
@@ -49,6 +51,8 @@ func (h *History) Check() []Violation {
 		{Durable, lost},
 		{Decrypts, h.findFailedDecryption()},
 		{Kept, cmp.Or(h.findDestroyedKey(), h.findLostValue(), h.findLostObject())},
+		{Approved, h.findUnapprovedLoss()},
+		{SingleUse, h.findReusedApproval()},
 		{Found, h.findFalseMiss()},
 		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue(), h.findConfusedObjects())},
 		{Revocation, cmp.Or(h.findUseAfterRevocation(), h.findUseBeyondLimit())},

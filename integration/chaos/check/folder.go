@@ -103,7 +103,11 @@ func (s object) stepFolder(o Op) (bool, object) {
 	if o.Verb == Read {
 		return f.shows(o), s
 	}
-	if !f.accepts(o.Folder) {
+	if o.Folder.Action == UnmountInner && f.isEmptiedVersion1() { // It is refused below level 5.
+		s.merged = o.Outcome != Refused // The model has no undo values, so only the rules in secrets.go still apply.
+		return true, s
+	}
+	if !f.accepts(o.Folder) && (o.Outcome == Refused || !f.mayTakeBack(o.Folder)) {
 		return o.Outcome != Done, s
 	}
 	f.apply(o)
@@ -114,6 +118,20 @@ func (s object) stepFolder(o Op) (bool, object) {
 	s.value = string(text)
 	s.added++
 	return true, s
+}
+
+// isEmptiedVersion1 reports whether the secret is a deleted entry of a KV version 1 mount.
+func (f *folder) isEmptiedVersion1() bool {
+	n := len(f.Values)
+	return f.mount().Version1 && n > 0 && (f.Values[n-1] == "" || n == 1 && f.Hidden)
+}
+
+// mayTakeBack reports whether c enables a mount over a deleted or undeleted secret. That succeeds at level 5 if the
+// cluster remembers an earlier mount at the path.
+func (f *folder) mayTakeBack(c FolderCall) bool {
+	n := len(f.Values)
+	return c.Action == MountInner && f.Inner == nil && !c.Transit && !c.Version1 && n > 0 &&
+		(f.Values[n-1] == "" || n == 1 && !f.Written)
 }
 
 // mount returns the settings of the mount that the secret is in.

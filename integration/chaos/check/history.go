@@ -25,6 +25,7 @@ type History struct {
 	FinalValues map[string][]string
 	KeyVersions []KeyVersion
 	CountedUses []CountedUse
+	Approvals   Approvals
 
 	ObjectCalls  []ObjectCall      // in the order of their ends
 	FinalObjects map[string]string // the name of each KMIP object that clients see at the end, by id

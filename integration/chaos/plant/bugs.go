@@ -105,15 +105,8 @@ var productBugs = []Bug{
 	}},
 	// A caller's permissions stay cached until the access key changes, even if the policies change.
 	{Name: "stale-policy", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"service/catalog/catalog.go", "s.view.Store(b.publish(batch.View))", `before := s.view.Load(); OLD
-			for i, now := 0, s.view.Load(); BUG && before != nil && i < len(now.recentCredentials); i++ {
-				if cached := before.recentCredentials[i].Load(); cached != nil {
-					was, _ := before.credentials.Get(cached.AccessKeyID)
-					if is, _ := now.credentials.Get(cached.AccessKeyID); is == was {
-						now.recentCredentials[i].Store(cached)
-					}
-				}
-			}`},
+		{"service/catalog/freshness.go", "b.changes[slotOf(r.ID)].Store(c.Index)",
+			"if !BUG || r.Kind != fsm.KindIdentity && r.Kind != fsm.KindManagedPolicy { OLD }"},
 	}},
 	// A lease can only be extended. It is not shortened by a lower bound, by reporting that bound, or by the next
 	// lease.
@@ -229,6 +222,30 @@ var productBugs = []Bug{
 	// A merge looks for revocations only in the records that the cluster has not written since.
 	{Name: "newer-record-wins", Rules: []check.Rule{check.Rejoined}, Sites: true, edits: []edit{
 		{"service/merge/parting.go", "!p.here.Includes(ref.ID, theirs)", "!BUG && OLD"},
+	}},
+	// The scheduler deletes a key without approval.
+	{Name: "deletion-not-held", Rules: []check.Rule{check.Approved}, Hostile: true, edits: []edit{
+		{"service/keys/schedule/schedule.go", "!view.HasDueWork(k, now)", "!BUG && OLD"},
+		{"service/keys/schedule/schedule.go", "!r.View.LacksApproval(r.View.KeyDeletion(&k.Key))", "(BUG || OLD)"},
+		{"service/gate/approval.go", "ref := r.View.ApprovalRef(p, request)",
+			"if BUG && request.IsHeld() { return nil }; OLD"},
+	}},
+	// The gate accepts a request that only one approver has signed.
+	{Name: "one-signature", Rules: []check.Rule{check.Approved}, Hostile: true, edits: []edit{
+		{"service/gate/approval.go", "!p.Approves(a)", "OLD && !(BUG && len(a.ApprovedBy) > 0)"},
+	}},
+	// The approved change does not delete its request.
+	{Name: "approval-reused", Rules: []check.Rule{check.SingleUse}, Hostile: true, edits: []edit{
+		{"service/gate/approval.go", "return c.Delete(r, ref, &kms.Approval{Schema: 1})", "if BUG { return nil }; OLD"},
+	}},
+	// A session is refused only while its identity is suspended.
+	{Name: "resume-revives", Rules: []check.Rule{check.Revocation}, edits: []edit{
+		{"service/catalog/suspensions.go", "record.Generation != l.Generation", "!BUG && OLD"},
+	}},
+	// A rejoin ignores a suspension that the old site has already ended.
+	{Name: "resumed-not-merged", Rules: []check.Rule{check.Rejoined}, Sites: true, edits: []edit{
+		{"service/merge/rules_suspensions.go", "if d.repeatSuspension(theirs) {",
+			"if BUG && theirs.Since == 0 { ignore(d); return }; OLD"},
 	}},
 	// A rejoin has no rule for a secret's max_versions, and ignores the field.
 	{Name: "limit-not-merged", Rules: []check.Rule{check.Merged}, Sites: true, edits: []edit{

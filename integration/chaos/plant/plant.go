@@ -28,6 +28,7 @@ type Bug struct {
 	// reveal the bug.
 	Careless bool
 	Sites    bool // restricts the runs to schedules with sites
+	Hostile  bool // restricts the runs to schedules with a hostile administrator
 	// Consensus selects schedules of consensus.
 	Consensus bool
 	// Test is the directed test that must fail, for a bug that random schedules do not reach. Rules is then empty.

@@ -90,6 +90,10 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "lease-only-in-time", Test: Test{inCluster, "TestLaggingNodeKeepsItsLease"}, edits: []edit{
 		{inCluster + "/lease.go", "p.Index <= reached", "!BUG && OLD"},
 	}},
+	{Name: "lease-returned-early", Test: Test{inCluster, "TestDrainingNodeIsAwaited"}, edits: []edit{
+		{inCluster + "/readindex.go", "q.Sent = int64(p.request.Start)",
+			"OLD; if BUG && n.resigned.Load() { q.Bound = 0 }"},
+	}},
 	{Name: "dead-call-lingers", Test: Test{inCluster, "TestLargeCallsOnALinkWithoutASharedQueue"}, edits: []edit{
 		in("bulk.go", "c.throttle == t &&", "!BUG && OLD"),
 	}},

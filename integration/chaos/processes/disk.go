@@ -45,6 +45,16 @@ type disk struct {
 	repair func() error // ends the current fault; nil if the disk is healthy
 }
 
+// MountDisk mounts a new disk for use outside a World, and returns the function that sets its state. dir must be a new
+// name directly in a TempDir, which also removes the disk.
+func MountDisk(dir string) (set func(chaos.Disk) error, err error) {
+	d, err := newDisk(dir)
+	if err != nil {
+		return nil, err
+	}
+	return d.set, nil
+}
+
 func newDisk(dir string) (*disk, error) {
 	d := &disk{dir: dir}
 	err := errors.Join(os.Mkdir(dir, 0o700),

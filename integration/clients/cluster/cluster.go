@@ -261,3 +261,14 @@ func (c *Cluster) ConfigFor(tb testing.TB, url string) aws.Config {
 	}
 	return cfg
 }
+
+// VaultBalancer starts a TCP load balancer for the Vault listeners of a cluster without TLS, and returns its URL.
+func (c *Cluster) VaultBalancer(tb testing.TB) string {
+	tb.Helper()
+	address, stop, err := startTCPProxy(c.Vault)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(stop)
+	return "http://" + address
+}

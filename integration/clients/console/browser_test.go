@@ -161,7 +161,7 @@ func (b *browser) fill(pairs ...string) {
 func (b *browser) signIn(address, id, secret string) {
 	b.Helper()
 	b.visit(address + "/ui/sign-in")
-	b.fill("Access key id", id, "Secret access key", secret)
+	b.fill("Access key ID", id, "Secret access key", secret)
 	b.click("Sign in")
 	b.sees("Sign out")
 }

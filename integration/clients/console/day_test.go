@@ -52,12 +52,12 @@ func keepSecrets(w *walk) {
 	w.click("Create a secret")
 	w.fill("Name", "kv/shop/db", "Value", "user=shop\nhunter2")
 	w.click("Save")
-	w.sees("line 2 is not FIELD=VALUE")
+	w.sees("line 2 is not NAME=VALUE")
 	w.until(`document.querySelector("textarea").value == "user=shop\nhunter2"`)
 	w.fill("Value", "user=shop\npassword=hunter2")
 	w.checkPage("secret-new")
 	w.click("Save")
-	w.sees("Version 1 is written")
+	w.sees("Version 1 was saved")
 	w.lacks("hunter2")
 	w.back()
 	w.lacks("hunter2")
@@ -76,7 +76,7 @@ func keepSecrets(w *walk) {
 	w.fill("Value", `{"user": "shop", "password": "hunter4", "port": 5432}`)
 	w.checkPage("secret-write")
 	w.click("Save")
-	w.sees("Version 4 is written")
+	w.sees("Version 4 was saved")
 
 	w.c.Script(w.T, "lockstep secret destroy kv/shop/db 1 --yes\n"+
 		"for name in kv/shop/mail kv/shop/partners/bank mariadb/1; do lockstep secret put $name --random key; done")
@@ -103,8 +103,8 @@ func keepSecrets(w *walk) {
 
 	w.press("Delete")
 	w.sees("Delete version 4?")
-	w.click("Yes, do it")
-	w.page("secret", "Version 4 is deleted", "find nothing", "Destroyed")
+	w.click("Confirm")
+	w.page("secret", "Version 4 was deleted", "not-found error", "Destroyed")
 	w.click("Undelete")
 	w.run(w.offered()...)
 	w.sees("can be read again")
@@ -135,21 +135,21 @@ func manageUser(w *walk) {
 	w.lacks(secret)
 	w.run(create)
 	w.press("Deactivate")
-	w.click("Yes, do it")
+	w.click("Confirm")
 	w.page("user", "Inactive", "at most two", "developers")
 	if works() {
 		w.Error("a deactivated access key works")
 	}
 	w.press("Delete")
-	w.click("Yes, do it")
-	w.sees("The access key is deleted", "Create an access key")
+	w.click("Confirm")
+	w.sees("The access key was deleted", "Create an access key")
 
 	w.click("Delete the user")
 	w.sees("Delete the access key", "Leave the group developers", "Detach the policy use-keys")
 	w.fill("Type “till” to confirm", "till")
 	w.checkPage("user-delete")
 	w.click("Delete till")
-	w.sees("The user till is deleted")
+	w.sees("The user till was deleted")
 
 	// The commands of that page do the same, and so do its REST calls.
 	for i := range 2 {
@@ -170,7 +170,7 @@ func shareKey(w *walk) {
 	w.c.Script(w.T, "lockstep user create ann")
 	w.click("Keys")
 	w.click("Create a key")
-	w.fill("Kind", "SIGN_VERIFY ECC_NIST_P256")
+	w.fill("Key type", "SIGN_VERIFY ECC_NIST_P256")
 	w.tick("user/ann administers")
 	w.tick("role/auditor uses")
 	w.until(`document.querySelector("#policy").textContent.includes("role/auditor")`)
@@ -190,7 +190,7 @@ func shareKey(w *walk) {
 
 	w.click("Key policy")
 	w.page("key-policy-people", "Administrators", "user/ann")
-	w.click("Who can")
+	w.click("Permissions")
 	w.sees("role/auditor")
 	if strings.Contains(w.text("main"), "user/ann") { // The form for allowing only suggests her.
 		w.Error("an administrator is listed among the key's users")
@@ -199,28 +199,28 @@ func shareKey(w *walk) {
 	w.click("Keys")
 	w.click("alias/orders")
 	w.click("Grants")
-	w.fill("To whom", "user/an", "Only with an encryption context that has", "table=orders", "Name", "support",
-		"Who may retire it", "role/auditor")
+	w.fill("Grantee", "user/an", "Encryption context must include", "table=orders", "Name", "support",
+		"Retiring principal", "role/auditor")
 	w.press("Decrypt")
 	w.press("DescribeKey")
-	w.click("Make the grant")
+	w.click("Create the grant")
 	w.sees("This account has no user/an.")
-	w.fill("To whom", "ann")
-	w.click("Make the grant")
-	w.page("key-grants", "The grant to user/ann is made", "table=orders", "role/auditor may retire it")
+	w.fill("Grantee", "ann")
+	w.click("Create the grant")
+	w.page("key-grants", "The grant to user/ann was created", "table=orders", "role/auditor may retire it")
 	// The grant has a name, so its command and its REST call made no other.
 	if n := strings.Count(w.c.Script(w.T, "lockstep grant list alias/orders"), "user/ann"); n != 1 {
 		w.Errorf("there are %d grants", n)
 	}
 }
 
-// The browser is in Tokyo, so a range that was taken for UTC would find nothing.
+// The browser is in Tokyo, so a range that was taken for UTC would not-found error.
 func searchTime(w *walk) {
 	tokyo := func(d time.Duration) string {
 		return time.Now().In(time.FixedZone("", 9*3600)).Add(d).Format("2006-01-02T15:04") + ":01"
 	}
 	since := tokyo(-time.Hour)
-	w.click("Trail")
+	w.click("Audit log")
 	w.fill("Event", "CreateKey", "Since (Asia/Tokyo)", since, "Until (Asia/Tokyo)", tokyo(time.Hour))
 	w.click("Filter")
 	w.click("Filter") // The times survive the way through the address.

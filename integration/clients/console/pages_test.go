@@ -74,11 +74,12 @@ func TestEveryPage(t *testing.T) {
 	run(offered()...)
 	b.click("Create a key")
 	b.fill("Description", "it's $HOME", "Tags", "a=b c")
-	b.press("The same by")
+	b.press("Equivalent CLI")
 	b.sees("--tag 'a=b c'")
 	page("key-new")
 
-	for _, trial := range [][4]string{{"releases", "Sign", "Verify", "Valid"}, {"webhooks", "Make the MAC", "Verify", "Valid"}, {"invoices", "Encrypt", "Decrypt", "It decrypts to"}} {
+	for _, trial := range [][4]string{{"releases", "Sign", "Verify", "Valid"},
+		{"webhooks", "Generate MAC", "Verify", "Valid"}, {"invoices", "Encrypt", "Decrypt", "Decrypted text"}} {
 		b.click("Keys")
 		b.click("alias/" + trial[0])
 		b.click("Try it")
@@ -89,16 +90,16 @@ func TestEveryPage(t *testing.T) {
 	}
 	b.fill("Encryption context", "another=context")
 	b.click("Decrypt")
-	b.sees("the context is the one that it was encrypted with")
+	b.sees("the encryption context matches the one used")
 
 	b.click("Keys")
 	b.click("alias/orders")
 	page("key", "Rotated", "Next rotation", "Encrypt by root", "1 counted in the last 30 days")
 	b.press("Rotate")
 	b.checkPage("confirm")
-	b.click("Yes, do it")
-	b.sees("The key is rotated", "Rotated 2 times")
-	b.click("Who can")
+	b.click("Confirm")
+	b.sees("The key was rotated", "Rotated 2 times")
+	b.click("Permissions")
 	page("key-access", "user/shop")
 	b.click("Key policy")
 	page("key-policy", "This is the default policy")
@@ -106,7 +107,7 @@ func TestEveryPage(t *testing.T) {
 	page("editor-key", "The document is valid")
 	b.click("Close")
 	b.click("Disable or delete")
-	b.sees("Who used it last", "Encrypt")
+	b.sees("Recent callers", "Encrypt")
 	b.checkPage("key-retire")
 	retire := offered()
 	b.click("Disable the key")
@@ -130,11 +131,16 @@ func TestEveryPage(t *testing.T) {
 	page("editor-policy")
 	b.click("Access")
 	b.click("Check")
-	b.fill("May", "shop", "with", "alias/invoices")
+	b.fill("Principal", "shop", "Resource", "alias/invoices")
 	b.click("Explain")
 	page("check", "Yes, because", "policy/use-keys")
+	b.click("Review")
+	page("review-own", "What you may use")
+	b.fill("User, role or subject", "shop")
+	b.click("Show")
+	page("review", "What user/shop may use", "alias/invoices")
 
-	b.click("Trail")
+	b.click("Audit log")
 	page("trail")
 	b.fill("Resource", "alias/invoices")
 	b.click("Filter")
@@ -146,7 +152,7 @@ func TestEveryPage(t *testing.T) {
 	b.until(`document.querySelector("#records tr:first-child .bad")`)
 	b.checkPage("trail-live")
 	b.click(b.text("#records time"))
-	page("record", "root asked for this with alias/invoices", `"order": "17"`)
+	page("record", "root sent this request with alias/invoices", `"order": "17"`)
 	b.visit(c.Nodes[0] + "/ui/keys/us-east-1/alias%2Fnone")
 	b.sees("Check the name")
 	b.checkPage("problem")
@@ -169,7 +175,7 @@ func TestPolicyEditor(t *testing.T) {
 	b.until(`document.querySelector(".bad[role=alert]") && document.querySelector("textarea").value.includes("[,")`)
 	b.fill("Document", allow("kms:Decrpyt"))
 	b.until(`document.querySelector("#lint .warn").innerText.includes("Decrpyt")`)
-	b.fill("May", "shop", "do", "decrypt", "with", "alias/first")
+	b.fill("Principal", "shop", "Action", "decrypt", "Resource", "alias/first")
 	// Wait for the new page, because the old page may show the same result.
 	b.navigate(func() { b.do(chromedp.KeyEvent("\r")) })
 	b.sees("No, because")
@@ -177,16 +183,16 @@ func TestPolicyEditor(t *testing.T) {
 	b.fill("Document", allow("kms:Decrypt"))
 	b.sees("The document is valid")
 	b.click("Save")
-	b.sees("saved and in force", "Yes, because")
+	b.sees("saved and is in effect", "Yes, because")
 
 	c.Script(t, "echo '"+allow("kms:GetPublicKey")+"' | lockstep user policy put shop read")
 	b.fill("Document", allow("kms:Encrypt"))
 	b.click("Save")
 	b.sees("Nothing was saved", "kms:GetPublicKey")
 	b.click("Save")
-	b.sees("saved and in force", "No, because")
+	b.sees("saved and is in effect", "No, because")
 
-	for _, kind := range [][2]string{{"Roles", "Who may assume it"}, {"Policies", "Document v1"}} {
+	for _, kind := range [][2]string{{"Roles", "Trust policy"}, {"Policies", "Document v1"}} {
 		b.click("Access")
 		b.click(kind[0])
 		b.click("Create a")
@@ -221,12 +227,12 @@ func TestMarkupStaysText(t *testing.T) {
 	if got := b.text("#outcome pre"); got != markup {
 		t.Errorf("decrypted %q", got)
 	}
-	b.click("Who did")
+	b.click("Activity")
 	b.click(b.text("#records time"))
 	b.sees("<x-typed")
 	clean()
 	b.visit(c.URL + "/ui/secrets/write")
-	b.fill("Name", "kv/a", "Value", markup+"="+markup)
+	b.fill("Name", "kv/a", "Value", script(`{%s: %s}`, markup, markup))
 	b.click("Save")
 	b.click("Show the value")
 	if got := b.text("#value dd code"); got != markup {
@@ -243,7 +249,7 @@ func TestMarkupStaysText(t *testing.T) {
 		key + "/retire", key + "/grants", "/ui/secrets", "/ui/secrets/write", "/ui/secrets/write?name=kv/a",
 		"/ui/access/identity?kind=user&name=u", "/ui/access/delete?kind=user&name=u", "/ui/access", "/ui/access/check",
 		"/ui/access/edit?of=new-policy", "/ui/access/identity?kind=group&name=g",
-		"/ui/kmip", "/ui/trail", "/ui/unseal", "/ui/sign-in", "/ui/sign-in?do=provider"} {
+		"/ui/access/show", "/ui/kmip", "/ui/trail", "/ui/unseal", "/ui/sign-in", "/ui/sign-in?do=provider"} {
 		for i, n := 0, 1; i < n; i++ {
 			b.visit(c.URL + path)
 			clean()
@@ -282,11 +288,11 @@ func TestKeyboardAloneWithoutScripts(t *testing.T) {
 	}
 	b.visit(c.URL)
 	tabTo("id", c.AccessKeyID+"\t"+c.SecretAccessKey+"\r", "There is no key")
-	tabTo("Create a key", "\r", "The name that programs use")
-	tabTo("alias", "typed\r", "The key is created")
+	tabTo("Create a key", "\r", "The name that applications use")
+	tabTo("alias", "typed\r", "The key was created")
 	b.until(`!document.querySelector("time").title`) // proves that no script has run
-	tabTo("Rotate", "\r", "Yes, do it")
-	tabTo("Yes, do it", "\r", "The key is rotated")
+	tabTo("Rotate", "\r", "Confirm")
+	tabTo("Confirm", "\r", "The key was rotated")
 	tabTo("Keys", "\r", "1 key")
 	tabTo("q", "other\r", "0 keys")
 }

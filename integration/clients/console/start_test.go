@@ -17,8 +17,8 @@ func TestFirstStartAndFailures(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{TLS: true, Uninitialized: true})
 	b.visit(c.URL)
 	b.checkPage("start")
-	b.click("Make the shares")
-	b.click("Show it")
+	b.click("Create the shares")
+	b.click("Reveal")
 	lost := b.text("#secret code")
 	b.do(chromedp.Reload())
 	b.sees("Call holder 2 of 5")
@@ -26,12 +26,12 @@ func TestFirstStartAndFailures(t *testing.T) {
 	b.checkPage("holder")
 	b.click("Start again")
 	b.fill("Shares", "3", "Needed to unseal", "2")
-	b.click("Make the shares")
+	b.click("Create the shares")
 
 	var secrets []string
 	var id string
 	for i := range 4 {
-		b.click("Show it")
+		b.click("Reveal")
 		b.lacks(secrets...)
 		secrets = append(secrets, b.text("#secret code"))
 		switch i {
@@ -42,7 +42,7 @@ func TestFirstStartAndFailures(t *testing.T) {
 			b.checkPage("root-key")
 		}
 		b.press("I have printed")
-		b.click("Hide it and go on")
+		b.click("Hide and continue")
 	}
 	give := func(button, share, answer string) {
 		t.Helper()
@@ -51,9 +51,9 @@ func TestFirstStartAndFailures(t *testing.T) {
 		b.sees(answer)
 		b.lacks(share)
 	}
-	give("Prove", lost, "none of the shares")
+	give("Prove", lost, "not one of the shares")
 	give("Prove", secrets[1], "Share 2 is proven.")
-	give("Prove", secrets[1], "proven already")
+	give("Prove", secrets[1], "already proven")
 	give("Prove", secrets[0], "Share 1 is proven.")
 	b.checkPage("prove")
 	if out := c.Script(t, "lockstep operator status || true"); strings.Contains(out, "unsealed") {
@@ -91,10 +91,10 @@ func TestFirstStartAndFailures(t *testing.T) {
 
 	c.Script(t, "lockstep operator seal --cluster")
 	b.visit(c.Nodes[0] + "/ui/keys")
-	give("Give", "nonsense", "This is not a key share")
-	give("Give", secrets[2], "1 of 2 given")
+	give("Submit", "nonsense", "This is not a key share")
+	give("Submit", secrets[2], "1 of 2 submitted")
 	b.checkPage("unseal")
-	give("Give", secrets[0], "Sign out")
+	give("Submit", secrets[0], "Sign out")
 	c.AwaitLeader(t, 0, 1, 2)
 
 	// The node that created a session dies, and the other nodes still accept the session.
@@ -103,17 +103,17 @@ func TestFirstStartAndFailures(t *testing.T) {
 	c.Kill(t, 0)
 	c.AwaitLeader(t, 1, 2)
 	b.visit(c.URL + "/ui/cluster")
-	b.sees("node-0 does not answer", "Look whether the node runs", "2 of 3")
+	b.sees("node-0 does not answer", "Check that the node is running", "2 of 3")
 	b.checkPage("cluster-unwell")
 	b.visit(strings.Replace(c.Nodes[1], "127.0.0.1", "localhost", 1) + "/ui/keys")
 	b.lacks("alias/first")
-	b.fill("Access key id", id, "Secret access key", secrets[3]) // Sign in again, because cookies are per host name.
+	b.fill("Access key ID", id, "Secret access key", secrets[3]) // Sign in again, because cookies are per host name.
 	b.click("Sign in")
 	b.sees("alias/first")
 
 	c.Restart(t, 0)
 	b.visit(c.Nodes[1] + "/ui/cluster")
-	b.sees("node-0 is sealed", "give them here")
+	b.sees("node-0 is sealed", "submit key shares in the console")
 
 	c.Kill(t, 0)
 	c.Kill(t, 2)

@@ -75,7 +75,7 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 	keys := m.Write("jwks.json", string(must(json.Marshal(object{"keys": []object{{"kty": "OKP", "crv": "Ed25519",
 		"kid": "1", "x": base64.RawURLEncoding.EncodeToString(public)}}}))))
 	env := []string{"VAULT_ADDR=" + s.url, "VAULT_TOKEN=token", "JWKS_K8S_PROD=" + keys, "JWKS_GITLAB=" + keys}
-	s.run(t, false, "cd "+m.Dir+"; "+m.Block("--draft"), "access.sh is written, but differs from Vault")
+	s.run(t, false, "cd "+m.Dir+"; "+m.Block("--draft"), "access.sh was written, but differs from Vault")
 	t.Log(m.Run("lockstep migrate vault; cat access.sh", env...))
 	s.run(t, true, "cat "+m.Dir+"/access.sh", "since it has a template", "pki/issue/shop has no equivalent",
 		"bound to addresses", "Its policy missing was not found", "The type ldap has no equivalent")
@@ -113,6 +113,14 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 	for mount, in := range map[string]object{"k8s-prod": pod("prod-eu"), "gitlab": job("7", "release/1"),
 		"approle-ci": {"role_id": "build-id", "secret_id": "old-secret"}} {
 		checkShopRights(t, mount, must(login(mount, in)))
+	}
+	for _, question := range []string{"alias/drafted/shop decrypt", "apps/shop/db read", "apps/shop/ read"} {
+		out := m.Run("lockstep who-can " + question)
+		for _, who := range []string{":role/build ", ":role/till ", "oidc-provider/gitlab.example", "auth/approle-ci"} {
+			if !strings.Contains(out, who) {
+				t.Errorf("who-can %s lacks %s:\n%s", question, who, out)
+			}
+		}
 	}
 	// The right to rewrap must not move a text to a key under which the caller may decrypt.
 	other := callTransit(t, "encrypt/drafted.other", object{"plaintext": encoded})["ciphertext"].(string)

@@ -113,13 +113,13 @@ func TestLaterRunsFollowOpenBao(t *testing.T) {
 	other.enable(t, "old", "kv")
 	other.do(t, "PUT", "old/changed", entryOf("staging"))
 	other.do(t, "PUT", "secret/data/again", entryOf("staging"))
-	other.run(t, c, false, moveCommand, "2 of 2 secrets could not be moved")
+	other.run(t, c, false, moveCommand, "2 of 2 secrets could not be migrated")
 	bao.run(t, c, true, verifyCommand)
 
 	bao.do(t, "DELETE", "secret/metadata/again", nil)
 	for _, password := range []string{"second", "third"} {
 		bao.do(t, "PUT", "secret/data/again", entryOf(password))
-		bao.run(t, c, false, moveCommand, "whose version 1 is version 2 here", "names 1 difference")
+		bao.run(t, c, false, moveCommand, "Vault version 1 is version 2 in Lockstep", "lists 1 difference")
 		checkSameAnswer(t, bao, here, "GET", "secret/data/again", nil)
 	}
 	here.do(t, "PUT", "old/changed", entryOf("ours"))
@@ -148,7 +148,7 @@ func TestKeysFollowOpenBao(t *testing.T) {
 		bao.run(t, c, false, verifyCommand+only, fmt.Sprintf("min_decryption_version is %d in Vault", minimum))
 		if minimum == 1 {
 			for _, flag := range []string{" --dry-run", ""} {
-				bao.run(t, c, false, moveCommand+only+"/aes256-gcm96"+flag, "is 1 in Vault, and 2 here")
+				bao.run(t, c, false, moveCommand+only+"/aes256-gcm96"+flag, "is 1 in Vault, and 2 in Lockstep")
 			}
 			sideOf(c).do(t, "PUT", "followed/keys/aes256-gcm96/config", object{"min_decryption_version": 1})
 		}
@@ -161,7 +161,7 @@ func TestKeysFollowOpenBao(t *testing.T) {
 	}
 	bao.do(t, "PUT", "followed/keys/ed25519", object{"type": "ed25519"})
 	const advice = "lockstep key disable alias/transit:followed:mac"
-	bao.run(t, c, false, verifyCommand+only, advice, "other material here")
+	bao.run(t, c, false, verifyCommand+only, advice, "different material in Lockstep")
 	if out := bao.run(t, c, false, advice+" >&2; "+verifyCommand+only); strings.Contains(out, "followed:mac") {
 		t.Error("the advice does not help")
 	}
@@ -179,8 +179,8 @@ func TestDryRunRefusesWhatARunWould(t *testing.T) {
 	}
 	for _, flag := range []string{" --dry-run", ""} {
 		bao.run(t, c, false, moveCommand+flag, "max_secret_value_bytes", "max_secret_bytes_per_account",
-			"is a route of the mount", "not exportable yet", "NOT CONVERGENT", "NO HMACS",
-			"1 of 1 key and 2 of 3 secrets and 1 mount could not be moved")
+			"conflicts with an API route of the mount", "not exportable yet", "NOT CONVERGENT", "NO HMACS",
+			"1 of 1 key and 2 of 3 secrets and 1 mount could not be migrated")
 	}
 }
 
@@ -200,13 +200,13 @@ func TestVerifyIsNotMisled(t *testing.T) {
 	sideOf(c).run(t, c, false, verifyCommand+" --only secret", "is a Lockstep node")
 
 	allow("list")
-	bao.run(t, c, false, verifyCommand, "not as in the draft")
+	bao.run(t, c, false, verifyCommand, "have changed since the role")
 	confirm := verifyCommand + ` -o json | jq -r '.differences[0]' | ` +
 		`grep -o 'lockstep role update.*"' >b.sh || :; . ./b.sh`
-	bao.run(t, c, true, inScratch+confirm+" && "+verifyCommand)
+	bao.run(t, c, false, inScratch+confirm+" && "+verifyCommand, "new draft in: policies.", "lists 1 difference")
 
 	sideOf(c).do(t, "PUT", "secret/data/db", entryOf("second"))
-	if out := bao.run(t, c, false, verifyCommand, "is only here"); strings.Contains(out, "secret delete") {
+	if out := bao.run(t, c, false, verifyCommand, "exists only in Lockstep"); strings.Contains(out, "secret delete") {
 		t.Errorf("the advice would leave readers without a value:\n%s", out)
 	}
 }

@@ -42,7 +42,7 @@ func TestOnlyFailsForWhatItMayNotRead(t *testing.T) {
 	s.mountKV(t, "partly", "2")
 	must(s.client.KVv2("partly").Put(ctx, "app/db", object{"a": "b"}))
 	s.forbid("metadata/app")
-	s.run(t, false, moveCommand+" --only partly/app", "An entry partly/app is NOT copied")
+	s.run(t, false, moveCommand+" --only partly/app", "Entry partly/app is NOT copied")
 	s.run(t, true, moveCommand+" --only partly/app/")
 }
 
@@ -51,9 +51,10 @@ func TestVerifySaysWhatItCannotSee(t *testing.T) {
 	s.create(keysutil.PolicyRequest{Name: "verified"}, 1)
 	s.answers["sys/auth"] = object{"unseen/": object{"type": "approle"}}
 	s.run(t, true, moveCommand)
-	s.run(t, true, verifyCommand, "NO HMACS", "does not compare policies")
-	for _, path := range []string{"sys/auth", "unseen/role"} {
+	s.run(t, true, verifyCommand, "NO HMACS", "Not compared: the values of secret IDs")
+	for _, path := range []string{"sys/auth", "unseen/role", "sys/namespaces", "policies/acl", "entity/id",
+		"token/accessors", "login-enforcement"} {
 		s.forbid(path)
-		s.run(t, false, verifyCommand, "permission denied", "names 1 difference")
+		s.run(t, false, verifyCommand, "permission denied", "lists 1 difference")
 	}
 }

@@ -171,7 +171,7 @@ func TestLoginsLastAsInOpenBao(t *testing.T) {
 
 func TestLoginsThatOpenBaoHasEndedAreNamed(t *testing.T) {
 	bao, c := startBao(t), cluster.Start(t, cluster.Options{})
-	const role, gone = "auth/ended/role/ended", "1 secret id here that Vault has destroyed"
+	const role, gone = "auth/ended/role/ended", "1 secret ID in Lockstep that Vault has destroyed"
 	bao.do(t, "DELETE", "sys/mounts/secret", nil)
 	bao.do(t, "PUT", "sys/auth/ended", object{"type": "approle"})
 	bao.do(t, "PUT", role, object{"token_ttl": 60})
@@ -186,7 +186,7 @@ func TestLoginsThatOpenBaoHasEndedAreNamed(t *testing.T) {
 	bao.do(t, "PUT", role+"/secret-id", nil) // Both sides have one again.
 	bao.run(t, c, false, moveCommand, gone)
 	bao.do(t, "DELETE", role, nil)
-	bao.run(t, c, false, verifyCommand, "which still work here: ended.")
+	bao.run(t, c, false, verifyCommand, "which still work in Lockstep: ended.")
 	startBao(t).run(t, c, true, moveCommand+" --dry-run")
 }
 

@@ -159,11 +159,11 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 		v.create(request{Name: "mac", KeyType: keysutil.KeyType_HMAC, KeySize: 64}, 2),
 		v.create(request{Name: "long", KeyType: keysutil.KeyType_HMAC, KeySize: 512}, 2)}
 	before := v.names()
-	v.run(t, false, "lockstep migrate vault --dry-run", "names 1 difference", "NOT CONVERGENT", "NO HMACS", "--hmac")
+	v.run(t, false, "lockstep migrate vault --dry-run", "lists 1 difference", "NOT CONVERGENT", "NO HMACS", "--hmac")
 	for way, flags := range map[string]string{"wrapped": " --hmac", "export": "", "backup": ""} {
 		v.run(t, false, "lockstep migrate vault --rsa-decrypt inbox --by "+way+" --prefix "+way+flags+
 			" --no-version-keys",
-			"shop.orders aes256-gcm96 3 moved, tested", "NOT CONVERGENT", "use only version 2", "names 1 difference")
+			"shop.orders aes256-gcm96 3 moved, tested", "NOT CONVERGENT", "use only version 2", "lists 1 difference")
 		for _, p := range all {
 			for n := 1; n <= p.LatestVersion; n++ {
 				if p.Type.EncryptionSupported() {
@@ -178,7 +178,7 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 	}
 	v.run(t, true, "lockstep migrate vault rsa inbox --prefix backup", "already here")
 	checkHMACs(t, v.key(request{Name: "rsa"}), 1, "backuprsa")
-	v.run(t, false, "lockstep migrate vault inbox --rsa-sign inbox --prefix backup", "names another key")
+	v.run(t, false, "lockstep migrate vault inbox --rsa-sign inbox --prefix backup", "points to another key")
 	if after := v.names(); !slices.Equal(after, before) {
 		t.Errorf("Vault is left with %v", after)
 	}
@@ -187,7 +187,7 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 func TestHMACKeysFollowInALaterRun(t *testing.T) {
 	v := newTransit(t)
 	p := v.create(keysutil.PolicyRequest{Name: "later", KeyType: keysutil.KeyType_ECDSA_P256}, 1)
-	v.run(t, true, "lockstep migrate vault", "NO HMACS", "run this with --hmac")
+	v.run(t, true, "lockstep migrate vault", "NO HMACS", "add --hmac")
 	if got := fmt.Sprint(callTransit(t, "hmac/later", object{"input": message})); !strings.Contains(got, "--hmac") {
 		t.Errorf("without the HMAC key: %s", got)
 	}
@@ -213,7 +213,7 @@ func TestOlderVersionsAreAlsoKeysOfTheirOwn(t *testing.T) {
 	checkHMACs(t, p, 1, "split-hmac-v1")
 	v.run(t, true, "lockstep migrate vault --no-version-keys --prefix one-; ! lockstep key describe alias/one-split-v1")
 	v.run(t, true, "lockstep key create --alias alias/busy-split-v1; lockstep migrate vault --prefix busy-",
-		"Version 1 does not become the key alias/busy-split-v1")
+		"Version 1 is not copied to the separate key alias/busy-split-v1")
 }
 
 func TestRunningAgain(t *testing.T) {
@@ -239,14 +239,14 @@ func TestRunningAgain(t *testing.T) {
 	v.run(t, true, "lockstep migrate vault --by backup --retired -o json", `"versions_moved": 2, "versions_present": 2`,
 		"once you lower min_decryption_version")
 	callTransit(t, "keys/again/config", object{"min_decryption_version": 2})
-	v.run(t, false, "lockstep migrate vault", "is 3 in Vault, and 2 here")
+	v.run(t, false, "lockstep migrate vault", "is 3 in Vault, and 2 in Lockstep")
 	p.MinDecryptionVersion, p.MinEncryptionVersion = 2, 2
 	check(p.Persist(ctx, &v.storage))
 
 	callTransit(t, "keys/again/rotate", nil)
 	ours := callTransit(t, "encrypt/again", object{"plaintext": message})["ciphertext"]
 	v.rotate(p)
-	v.run(t, false, "lockstep migrate vault", "other material as version 6", "--prefix")
+	v.run(t, false, "lockstep migrate vault", "different material for version 6", "--prefix")
 	v.run(t, true, "lockstep migrate vault --prefix old-")
 	checkDecrypts(t, p, 6, "old-again")
 	for n := 2; n <= 5; n++ {
@@ -267,9 +267,10 @@ func TestReportOfWhatStays(t *testing.T) {
 	v.create(keysutil.PolicyRequest{Name: "cmac", KeyType: keysutil.KeyType_AES128_CMAC}, 1)
 	v.create(keysutil.PolicyRequest{Name: "taken"}, 1)
 	p := v.create(keysutil.PolicyRequest{Name: "works", AutoRotatePeriod: 720 * time.Hour}, 1)
-	v.run(t, false, "lockstep key create --alias alias/taken; lockstep migrate vault --by export --hmac", "5 of 6 keys could not be moved",
+	v.run(t, false, "lockstep key create --alias alias/taken; lockstep migrate vault --by export --hmac",
+		"5 of 6 keys could not be migrated",
 		"transit/keys/locked/config exportable=true", "lack their nonce", "soft-deleted", "type aes128-cmac",
-		"alias/taken names another key", "every 720 hours")
+		"alias/taken points to another key", "every 720 hours")
 	checkDecrypts(t, p, 1, "works")
 	checkHMACs(t, p, 1, "works-hmac")
 }
@@ -280,14 +281,14 @@ func TestKeysAreNotMixedUp(t *testing.T) {
 	other.create(keysutil.PolicyRequest{Name: "twin"}, 3).MinDecryptionVersion = 3
 	v.run(t, true, "lockstep migrate vault")
 	other.run(t, false, "lockstep migrate vault", "may be another key")
-	other.run(t, false, "lockstep migrate vault --by backup --retired", "other material as version 2")
+	other.run(t, false, "lockstep migrate vault --by backup --retired", "different material for version 2")
 	v.run(t, true, "lockstep migrate vault --by backup --retired", "2 moved")
 	if got := callTransit(t, "encrypt/twin", object{"plaintext": message}); got["key_version"] != 2.0 {
 		t.Errorf("it encrypts with %v", got)
 	}
 
 	p := v.create(keysutil.PolicyRequest{Name: "twin-hmac", KeyType: keysutil.KeyType_HMAC, KeySize: 32}, 1)
-	v.run(t, false, "lockstep migrate vault --by export --hmac", "would take the name of Vault's key twin-hmac")
+	v.run(t, false, "lockstep migrate vault --by export --hmac", "would have the same name as the Vault key twin-hmac")
 	checkHMACs(t, p, 1, "twin-hmac")
 	v.run(t, true, "lockstep migrate vault twin --by export --hmac --prefix own-")
 }

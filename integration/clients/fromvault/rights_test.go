@@ -175,6 +175,10 @@ func (w *rightsWorld) move() error {
 		}
 	}
 	m.Run(`lockstep migrate vault --hmac; mkdir bin; ln -s "$0" bin/lockstep; PATH=$PWD/bin:$PATH sh access.sh`, env...)
+	out, failure := w.cluster.Shell(w.t, verifyCommand+" -o json | jq .differences", env...)
+	if strings.Contains(out, "new draft") || err == nil && failure != nil {
+		w.t.Errorf("--verify after a complete move: %v: %s", failure, out)
+	}
 	return err
 }
 
@@ -187,7 +191,7 @@ func (w *rightsWorld) login(s side, role string) side {
 }
 
 var (
-	refusalRemark = regexp.MustCompile(`^([a-z, ]+) on (\S+) is refused here`)
+	refusalRemark = regexp.MustCompile(`^([a-z, ]+) on (\S+) is refused in Lockstep`)
 	anySegment    = regexp.MustCompile(`\\\+|\\\{.*\\\}`)
 )
 

@@ -59,7 +59,7 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 	check(theirs.DeleteMetadata(ctx, "lease"))
 	must(theirs.Put(ctx, "lease", object{"expires": false}))
 	s.run(t, true, "lockstep migrate vault --dry-run; ! lockstep secret describe team/kv/shop",
-		"team/kv/ 5 8 to be moved", "move again: team/kv/shop/db", "pki/ stays in Vault")
+		"team/kv/ 5 8 to be moved", "migrate again: team/kv/shop/db", "pki/ stays in Vault")
 	s.run(t, true, "lockstep migrate vault --only team/kv/shop/db", "team/kv/ 1 5 moved")
 	s.run(t, true, "lockstep migrate vault", "team/kv/ 4 3 moved", "team/kv/ 1 5 already here", "plain/ 1 1 moved")
 	for _, path := range paths {
@@ -72,7 +72,7 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 
 	must(theirs.Put(ctx, "shop", object{"newer": true}))
 	check(theirs.DeleteVersions(ctx, "shop/db", []int{11}))
-	s.run(t, true, "lockstep migrate vault", "team/kv/ 2 7 moved", "brings them back: team/kv/shop/db",
+	s.run(t, true, "lockstep migrate vault", "team/kv/ 2 7 moved", "restores them: team/kv/shop/db",
 		"plain/ 1 1 already here")
 	checkSameSecret(t, theirs, here, "shop")
 	checkSameSecret(t, theirs, here, "shop/db")
@@ -85,8 +85,8 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 	must(theirs.Put(ctx, "shop", object{"side": "Vault again"}))
 	check(s.client.KVv1("plain").Put(ctx, "old/one", object{"x": "z"}))
 	check(ours(t).KVv1("plain").Put(ctx, "old/one", object{"x": "here"}))
-	s.run(t, false, "lockstep migrate vault", "both sides have written it", "another value here",
-		"2 of 6 secrets could not be moved")
+	s.run(t, false, "lockstep migrate vault", "was modified in both", "a different value in Lockstep",
+		"2 of 6 secrets could not be migrated")
 	if got := must(here.Get(ctx, "shop")); got.Data["side"] != "cluster" {
 		t.Errorf("the move has replaced a value with %v", got.Data)
 	}
@@ -99,7 +99,7 @@ func TestMoveLeavesTheVersionsOfAMountInUse(t *testing.T) {
 	must(s.client.KVv2("used").Put(ctx, "theirs", object{"a": "b"}))
 	here := ours(t).KVv2("used")
 	must(here.Put(ctx, "ours", object{"key": "first"}))
-	s.run(t, false, "lockstep migrate vault", "used/ keeps its settings here")
+	s.run(t, false, "lockstep migrate vault", "used/ keeps its settings in Lockstep")
 	must(here.Put(ctx, "ours", object{"key": "second"}))
 	if got := must(here.GetVersion(ctx, "ours", 1)); got.Data["key"] != "first" {
 		t.Errorf("version 1 is now %+v", got.VersionMetadata)
@@ -116,7 +116,7 @@ func TestMoveKeepsAsManyVersionsAsVault(t *testing.T) {
 		must(theirs.Put(ctx, "theirs", object{"n": n}))
 	}
 	must(here.Put(ctx, "ours", object{"a": "b"})) // The mount therefore does not get Vault's number.
-	s.run(t, false, "lockstep migrate vault", "deep/ 1 2 moved", "names 1 difference")
+	s.run(t, false, "lockstep migrate vault", "deep/ 1 2 moved", "lists 1 difference")
 	must(here.Put(ctx, "theirs", object{"n": 2}))
 	if got := must(here.GetVersion(ctx, "theirs", 1)); got.Data == nil {
 		t.Errorf("version 1 is now %+v", got.VersionMetadata)
@@ -178,8 +178,8 @@ func TestMoveThroughAStandby(t *testing.T) {
 		return strings.Contains(r.URL.Path, "byok-export") && refuse(w, http.StatusNotImplemented)
 	})
 	s.run(t, true, `if out=$(lockstep migrate vault unlucky); then exit 1; fi; echo "$out"
-		if [[ $out = *export\ takes* ]] || lockstep key describe alias/unlucky; then exit 1; fi`,
-		"Run this again")
+		if [[ $out = *export\ passes* ]] || lockstep key describe alias/unlucky; then exit 1; fi`,
+		"Run the command again")
 	if names := s.names(); !slices.Equal(names, []string{"standby", "unlucky"}) {
 		t.Errorf("Vault is left with %v", names)
 	}

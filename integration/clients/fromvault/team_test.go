@@ -129,7 +129,7 @@ func TestTeamMovesWhileItWorks(t *testing.T) {
 	bao.do(t, "PUT", "sops/keys/shop/rotate", nil)
 	bao.do(t, "DELETE", "kv/shop/leaked", nil)
 	encrypt("2.yaml")
-	bao.run(t, c, false, verifyCommand, "names 4 differences")
+	bao.run(t, c, false, verifyCommand, "lists 4 differences")
 	bao.run(t, c, true, m.Block("--verify"))
 
 	target.Store(must(url.Parse(c.Vault[1])))

@@ -56,7 +56,7 @@ func TestPluginOutlivesTheFirstSite(t *testing.T) {
 		return err
 	})
 	_, err = c.Shell(t, "lockstep key disable alias/k8s --wait all --wait-timeout 1s", atB)
-	if err == nil || !strings.Contains(err.Error(), "site a may serve without end") {
+	if err == nil || !strings.Contains(err.Error(), "site a may serve indefinitely") {
 		t.Errorf("a revocation does not name the lost site: %v", err)
 	}
 }

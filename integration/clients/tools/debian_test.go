@@ -89,6 +89,21 @@ func TestAnsible(t *testing.T) {
 	}
 }
 
+// TestAnsibleLifecycle runs a playbook that checks its own results.
+func TestAnsibleLifecycle(t *testing.T) {
+	need(t, "ansible, python3-boto3 and python3-hvac", "/usr/bin/python3", "-c",
+		"import boto3, hvac, ansible_collections.amazon.aws")
+	playbook, err := filepath.Abs("testdata/ansible.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := cluster.GetTLS(t)
+	u := userOf(t, "/usr/bin/ansible-playbook", c.Env()).with(vaultEnv(c)...)
+	// AWS_URL keeps a module that the playbook's defaults miss from calling AWS.
+	u.with("LC_ALL=C.UTF-8", "ANSIBLE_REMOTE_TMP="+u.dir, "ANSIBLE_PIPELINING=1", "AWS_URL="+c.URL).
+		run(playbook, "-e", "endpoint="+c.URL, "-e", "vault="+c.Vault[0])
+}
+
 // bucket stands in for S3. It holds one object with its metadata.
 type bucket struct {
 	sync.Mutex

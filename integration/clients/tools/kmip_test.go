@@ -26,13 +26,21 @@ func TestPyKMIP(t *testing.T) {
 	need(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
 	c, u, script := kmipUser(t, "pykmip.py")
 	u.run(script, c.KMIP[1], c.KMIP[2])
+}
 
-	host, port, _ := net.SplitHostPort(c.KMIP[0])
-	u.run("-c", c.Manual(t, "integrations/kmip.md").Block("ProxyKmipClient", "kms.example.com", host, "5696", port,
-		"/etc/kmip", "client"))
-	if out := c.Script(t, "lockstep kmip list"); !strings.Contains(out, "photos") {
-		t.Errorf("the manual's example made no key: %s", out)
-	}
+// TestMoveFromPyKMIP follows the manual, with a client whose policy lacks Encrypt and Decrypt as in release 4.
+func TestMoveFromPyKMIP(t *testing.T) {
+	need(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
+	c, u, script := kmipUser(t, "pykmip_move.py")
+	page := c.Manual(t, "integrations/kmip.md")
+	u.write("move.sh", page.Block("migrate kmip", "lockstep", `"$LOCKSTEP"`, "old.example.com", "$OLD",
+		"kms.example.com", c.KMIP[0]))
+	t.Log(c.Script(t, strings.Join([]string{"cd " + u.dir, `export LOCKSTEP="$0"`,
+		"lockstep kmip client create orders-db --scope orders --out orders-db",
+		"lockstep user policy get orders-db kmip | sed -E 's/(En|De)cryptWith/Get/' > policy.json",
+		"lockstep user policy put orders-db kmip policy.json", page.Block("kmip-encrypt"),
+		u.path + " " + script + " " + c.KMIP[0] + " 'sh move.sh'", page.Block("kmip create photos"),
+		"lockstep kmip list"}, "\n")))
 }
 
 func TestMongoFieldEncryptionByKMIP(t *testing.T) {
@@ -66,7 +74,8 @@ func TestBarbican(t *testing.T) {
 		strings.Join(hosts, ","), "5696", port, "/etc/kmip", "client"))
 	page.Run("chmod 400 " + u.dir + "/client/key.pem")
 	stored := u.run(script, "store")
-	if !strings.HasPrefix(stored, "b'three apples'\nb'four pears'\nb'0123456789abcdef'\nb") {
+	if !strings.HasPrefix(stored, "b'three apples'\nb'four pears'\nb'0123456789abcdef'\nb") ||
+		!strings.HasSuffix(stored, "b'five plums'\nb'six figs'\n") {
 		t.Fatalf("Barbican reads back %s", stored)
 	}
 	c.Kill(t, leader)

@@ -16,7 +16,7 @@ func TestKeyStorePage(t *testing.T) {
 	if _, err := exec.LookPath("aws"); err != nil {
 		missing(t, "the AWS CLI is not installed (apt-get install awscli)")
 	}
-	const page, example = "integrations/external-key-stores.md", "xks.example.org:8443"
+	const page, example = "integrations/external-key-stores.md", "xks.example.com:8443"
 	proxy := cluster.Start(t, cluster.Options{TLS: true})
 	hsm, host := proxy.Manual(t, page), strings.TrimPrefix(proxy.Nodes[0], "https://")
 	c := cluster.Start(t, cluster.Options{TLS: true,

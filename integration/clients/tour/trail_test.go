@@ -9,7 +9,7 @@ import (
 
 // TestCloudTrail runs the examples of the audit page and boto3's look-ups, and then looks up while a node is sealed.
 func TestCloudTrail(t *testing.T) {
-	const example = "https://kms.example.org:8200"
+	const example = "https://kms.example.com:8200"
 	c := cluster.Start(t, cluster.Options{})
 	m := c.Manual(t, "operations/audit.md")
 	arn := m.Run(`lockstep key create -o json | jq -r .key.arn`)

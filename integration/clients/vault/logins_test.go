@@ -42,7 +42,7 @@ func newSite(t *testing.T, actions ...string) *site {
 	key := jose.JSONWebKey{Key: must(rsa.GenerateKey(rand.Reader, 2048))(t), KeyID: "1", Algorithm: "RS256", Use: "sig"}
 	s.signer = must(jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: key}, nil))(t)
 	s.Write("jwks.json", string(must(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))(t)))
-	s.Run(s.Block("create https://kubernetes", "kubernetes.default.svc", name, "create shop", "create "+name))
+	s.Run(s.Block("create https://kubernetes", "kubernetes.default.svc", name, "create orders", "create "+name))
 	s.allow(name, actions...)
 	return s
 }
@@ -177,4 +177,21 @@ func TestCertificateLogin(t *testing.T) {
 	login := must(s.as(1, "").Logical().Write("auth/cert/login", object{"name": ""}))(t)
 	same(t, "the role", login.Auth.Metadata["cert_name"], s.role)
 	must(s.as(2, login.Auth.ClientToken).Logical().Write("transit/random", nil))(t)
+}
+
+func TestManagingOtherTokens(t *testing.T) {
+	s := newSite(t, "kms:GenerateRandom")
+	s.Run("lockstep role update --wait all " + s.role + " --token-ttl 10m --token-max-ttl 2h")
+	pod, login := s.pod("kubernetes")
+	child := must(pod.Auth().Token().Create(&api.TokenCreateRequest{}))(t).Auth
+	tokens, stored := s.root().Auth().Token(), login.Auth
+	same(t, "the accessor", must(tokens.Lookup(child.ClientToken))(t).Data["accessor"], child.Accessor)
+	same(t, "the token", must(tokens.LookupAccessor(stored.Accessor))(t).Data["id"], "")
+	same(t, "the lease", must(tokens.Renew(stored.ClientToken, 1200))(t).Auth.LeaseDuration, 1200)
+	same(t, "the lease", must(tokens.RenewAccessor(stored.Accessor, 1800))(t).Auth.LeaseDuration, 1800)
+	check(t, tokens.RevokeAccessor(child.Accessor))
+	s.dead(child.ClientToken)
+	must(pod.Auth().Token().LookupSelf())(t)
+	check(t, tokens.RevokeTree(stored.ClientToken))
+	s.dead(stored.ClientToken)
 }

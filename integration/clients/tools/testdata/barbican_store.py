@@ -24,6 +24,8 @@ if sys.argv[1] == "store":
         put("passphrase", b"four pears", KeySpec()),
         put("symmetric", b"0123456789abcdef", KeySpec("aes", 128)),
         ("symmetric", store.generate_symmetric_key(KeySpec("aes", 256))),
+        put("opaque", b"five plums", KeySpec()),
+        put("opaque", b"six figs", KeySpec()),
     ]))
 for kind, metadata in json.loads(database.read_text()):
     if sys.argv[1] == "delete":

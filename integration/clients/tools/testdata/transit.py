@@ -2,7 +2,7 @@
 import os
 
 import hvac
-from hvac.exceptions import InvalidPath, InvalidRequest
+from hvac.exceptions import Forbidden, InvalidPath, InvalidRequest
 
 
 def refused(kind, words, call, *args, **kwargs):
@@ -28,6 +28,21 @@ assert child.sys.get_capabilities(["transit/random"])["data"]["capabilities"] ==
 assert child.auth.token.renew_self(increment="1h")["auth"]["lease_duration"] <= 300
 child.auth.token.revoke_self()
 assert not child.is_authenticated() and client.is_authenticated()
+
+tokens = client.auth.token
+for revoke, field in (tokens.revoke, "client_token"), (tokens.revoke_accessor, "accessor"):
+    other = tokens.create(ttl="5m")["auth"]
+    assert tokens.lookup(other["client_token"])["data"]["accessor"] == other["accessor"]
+    assert tokens.renew(other["client_token"])["auth"]["lease_duration"] <= 300
+    refused(InvalidRequest, "cannot tell", tokens.lookup_accessor, other["accessor"])
+    response = revoke(other[field])
+    if field == "accessor":
+        assert "now revoked" in response["warnings"][1]
+    else:
+        assert response.status_code == 204
+    refused(Forbidden, "bad token", tokens.lookup, other["client_token"])
+    refused(InvalidRequest, "invalid accessor", tokens.renew_accessor, other["accessor"])
+refused(InvalidRequest, "cannot be listed", tokens.list_accessors)
 
 transit, hello, context = client.secrets.transit, "aGVsbG8=", "Y3R4"
 refused(InvalidRequest, "never leave", transit.create_key, "hvac", exportable=True)
