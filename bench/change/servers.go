@@ -3,14 +3,12 @@ package main
 import (
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
@@ -96,25 +94,6 @@ func (s *servers) launch(of *target, program string, args ...string) (*launch.Pr
 	return p, err
 }
 
-// ask reports whether a request to another system succeeded. Without a body it is a GET.
-func (s *servers) ask(url, token, body string, answer any) bool {
-	method := http.MethodPost
-	if body == "" {
-		method = http.MethodGet
-	}
-	q, err := http.NewRequestWithContext(s.ctx, method, url, strings.NewReader(body))
-	if err != nil {
-		return false
-	}
-	q.Header.Set("X-Vault-Token", token)
-	r, err := (&http.Client{Timeout: time.Minute}).Do(q)
-	if err != nil {
-		return false
-	}
-	defer r.Body.Close()
-	return r.StatusCode < 300 && (answer == nil || json.NewDecoder(r.Body).Decode(answer) == nil)
-}
-
 func (s *servers) startEtcd() (err error) {
 	t := &target{name: "etcd, put", header: "Accept: application/json", status: http.StatusOK,
 		body: `{"key":"` + blank + `","value":"` + base64.StdEncoding.EncodeToString(make([]byte, 600)) + `"}`}
@@ -137,7 +116,8 @@ func (s *servers) startEtcd() (err error) {
 				Leader string
 				Header map[string]string
 			}
-			if s.ask(local(api+i)+"/v3/maintenance/status", "", "{}", &status) &&
+			node := lab.API{URL: local(api + i), Client: http.DefaultClient}
+			if node.Call(s.ctx, "/v3/maintenance/status", "{}", &status) == nil &&
 				status.Leader == status.Header["member_id"] {
 				t.url = local(api+i) + "/v3/kv/put"
 			}
@@ -146,59 +126,13 @@ func (s *servers) startEtcd() (err error) {
 	})
 }
 
-const baoConfig = `
-api_addr     = "http://127.0.0.1:%[1]d"
-cluster_addr = "https://127.0.0.1:%[2]d"
-listener "tcp" {
-  address         = "127.0.0.1:%[1]d"
-  cluster_address = "127.0.0.1:%[2]d"
-  tls_disable     = true
-}
-storage "raft" {
-  path = %[3]q
-  retry_join { leader_api_addr = %[4]q }
-}
-audit "file" "trail" {
-  options { file_path = %[5]q }
-}
-`
-
 func (s *servers) startBao() error {
-	api := s.basePort + 40
-	first := local(api)
-	t := &target{name: "OpenBao, KV write", url: first + secretPath, body: secretBody, status: http.StatusOK}
-	s.secrets = append(s.secrets, t)
-	var p *launch.Process
-	for i := range nodes {
-		dir, err := os.MkdirTemp(s.dir, "bao-")
-		if err != nil {
-			return err
-		}
-		config := fmt.Appendf(nil, baoConfig, api+i, api+10+i, dir, first, filepath.Join(s.dir, "bao.audit"))
-		if err := os.WriteFile(dir+".hcl", config, 0o600); err != nil {
-			return err
-		}
-		if p, err = s.launch(t, s.bao, "server", "-config", dir+".hcl"); err != nil {
-			return err
-		}
+	b := &lab.Bao{Program: s.bao, Dir: s.dir, BasePort: s.basePort + 40, Nodes: nodes}
+	s.stops = append(s.stops, b.Close)
+	if err := b.Start(s.ctx); err != nil {
+		return err
 	}
-	var made struct {
-		Keys  []string
-		Token string `json:"root_token"`
-	}
-	// Each step fails harmlessly until those before it are done, and once it is done itself.
-	return p.Await(s.ctx, 2*time.Minute, func() bool {
-		if made.Keys == nil && !s.ask(first+"/v1/sys/init", "", `{"secret_shares":1,"secret_threshold":1}`, &made) {
-			return false
-		}
-		t.header = "X-Vault-Token: " + made.Token
-		for i := range nodes {
-			s.ask(local(api+i)+"/v1/sys/unseal", "", `{"key":"`+made.Keys[0]+`"}`, nil)
-		}
-		s.ask(first+"/v1/sys/mounts/kv", made.Token, `{"type":"kv-v2"}`, nil)
-		var state struct{ Data struct{ Voters []string } }
-		return lab.Pause(s.ctx, time.Second) == nil &&
-			s.ask(first+"/v1/sys/storage/raft/autopilot/state", made.Token, "", &state) &&
-			len(state.Data.Voters) == nodes && s.ask(t.url, made.Token, t.body, nil)
-	})
+	s.secrets = append(s.secrets, &target{name: "OpenBao, KV write", url: b.URL + secretPath, body: secretBody,
+		header: "X-Vault-Token: " + b.Token, status: http.StatusOK, pids: b.PIDs})
+	return nil
 }

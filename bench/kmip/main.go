@@ -7,8 +7,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"flag"
 	"fmt"
@@ -63,29 +61,14 @@ func run(ctx context.Context, dir string, o options) (err error) {
 		return err
 	}
 	defer c.Close()
-	l := lab.Load{Exchange: exchange, Connections: 16, WarmUp: o.duration / 5, Duration: o.duration}
-	if l.TLS, err = enroll(ctx, c, filepath.Join(dir, "client")); err != nil {
+	l := lab.Load{Exchange: lab.KMIPExchange, Connections: 16, WarmUp: o.duration / 5, Duration: o.duration}
+	if l.TLS, err = c.EnrollKMIP(ctx, filepath.Join(dir, "client")); err != nil {
 		return err
 	}
 	if o.objects > 0 {
 		return measureLocate(ctx, c, l, o)
 	}
 	return measureGet(ctx, c, l, dir, o)
-}
-
-// enroll creates a client as an operator does.
-func enroll(ctx context.Context, c *lab.Cluster, dir string) (*tls.Config, error) {
-	if err := c.RunCLI(ctx, "kmip", "client", "create", "bench", "--scope", "bench", "--out", dir); err != nil {
-		return nil, err
-	}
-	ca, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
-	if err != nil {
-		return nil, err
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(ca)
-	cert, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
-	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}}, err
 }
 
 // atFollower returns a follower, and the load that fetches a key from it.
@@ -155,7 +138,7 @@ func measureLocate(ctx context.Context, c *lab.Cluster, l lab.Load, o options) e
 		}
 		made = count
 		const prime = 7919 // Its multiples spread the requests over all names.
-		locate := numbered(get, request(opLocate, named(blank)), func(n int) int { return n * prime % count })
+		locate := numbered(get, lab.KMIPRequest(opLocate, named(blank)), func(n int) int { return n * prime % count })
 		if err := compare(o, row{"Get", get}, row{fmt.Sprint("Locate among ", count), locate}); err != nil {
 			return err
 		}

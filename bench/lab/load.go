@@ -26,6 +26,8 @@ type Load struct {
 	// Vary, if set, modifies a connection's own copy of the request before each send. n counts the requests of all
 	// connections.
 	Vary func(r Request, n uint64)
+	// Pick, if set, returns each request in place of Request. n counts as for Vary, from 1.
+	Pick func(n uint64) Request
 	// Exchange, if set, takes the place of HTTP.
 	Exchange Exchange
 	// Reconnect gives each request a new connection, whose setup counts towards the latency.
@@ -137,6 +139,9 @@ func (w *worker) run(l *Load, phase *atomic.Int32, count *atomic.Uint64) {
 		}
 		if l.Vary != nil {
 			l.Vary(request, n)
+		}
+		if l.Pick != nil {
+			request = l.Pick(n)
 		}
 		w.sent++
 		start := time.Now()

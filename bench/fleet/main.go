@@ -1,0 +1,87 @@
+// Command fleet measures a cluster that many callers use over TLS. Each role has four inline policies, a key and a
+// secret. The roles' sessions call in random order, while an administrator writes 10 unrelated secrets a second.
+//
+// By default it compares the CPU time of a request at the node that serves it. With -soak it runs the fleet at a fixed
+// rate with logins, key rotations and a rolling restart, and fails if a call fails or a node keeps growing.
+//
+//	go run ./bench/fleet -bao /usr/bin/bao
+//	go run ./bench/fleet -rows one,fleet -operations encrypt
+//	go run ./bench/fleet -soak 30m
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+)
+
+// bench holds the flags, and what the servers of a run share.
+type bench struct {
+	roles, sessions, rounds, connections, rate, basePort int
+	duration, soak                                       time.Duration
+	rows, operations, program, bao, baoTokens            string
+
+	dir   string
+	cert  lab.Certificate
+	stops []func()
+}
+
+func main() {
+	var b bench
+	flag.IntVar(&b.roles, "roles", 500, "roles of the fleet")
+	flag.IntVar(&b.sessions, "sessions", 5000, "sessions of the fleet")
+	flag.StringVar(&b.rows, "rows", allRows, "rows to measure; large has ten times the sessions, keys and secrets")
+	flag.StringVar(&b.operations, "operations", allOperations, "operations to measure")
+	flag.IntVar(&b.rounds, "rounds", 7, "measured rounds")
+	flag.DurationVar(&b.duration, "duration", 1500*time.Millisecond, "length of a row's turn in a round")
+	flag.IntVar(&b.connections, "connections", 16, "connections to a node, which the sessions share")
+	flag.DurationVar(&b.soak, "soak", 0, "run a soak test of this length instead of the rounds")
+	flag.IntVar(&b.rate, "rate", 500, "encryptions and reads a second in a soak test")
+	flag.IntVar(&b.basePort, "base-port", 29200, "first of the 300 ports that the servers may use")
+	flag.StringVar(&b.program, "program", "", "lockstep binary to measure, instead of building one")
+	flag.StringVar(&b.bao, "bao", os.Getenv("LOCKSTEP_BAO"), "OpenBao's program, for the row bao")
+	flag.StringVar(&b.baoTokens, "bao-tokens", "batch", "type of OpenBao's tokens: batch or service")
+	flag.Parse()
+	lab.Main("fleet", "", b.run)
+}
+
+func (b *bench) run(ctx context.Context, dir string) (err error) {
+	if min(b.roles, b.sessions, b.rounds, b.connections, b.rate) < 1 || b.duration <= 0 {
+		return errors.New("counts and durations must be positive")
+	}
+	if b.soak != 0 && b.soak < time.Minute {
+		return errors.New("-soak must be at least 1m")
+	}
+	if err := errors.Join(checkNames(b.rows, allRows), checkNames(b.operations, allOperations)); err != nil {
+		return err
+	}
+	b.dir = dir
+	if b.program == "" {
+		b.program, err = filepath.Join(dir, "lockstep"), launch.Build(ctx, dir, "cmd/lockstep")
+	} else {
+		b.program, err = filepath.Abs(b.program)
+	}
+	if err != nil {
+		return err
+	}
+	if b.cert, err = lab.NewCertificate(dir); err != nil {
+		return err
+	}
+	defer func() {
+		for _, stop := range b.stops {
+			stop()
+		}
+	}()
+	fmt.Printf("%s\n%d roles and %d sessions over TLS\n", lab.Environment(), b.roles, b.sessions)
+	if b.soak != 0 {
+		return b.runSoak(ctx)
+	}
+	return b.compare(ctx)
+}
