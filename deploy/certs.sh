@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes the certificates of the compose cluster in ./certs: a CA, and for each node one certificate
-# for the other nodes and one for the API. Existing files are kept.
+# for the other nodes and one for the API. Also generates the metrics token. Existing files are kept.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 umask 077
@@ -11,8 +11,9 @@ for node in node-0 node-1 node-2; do
   [ -e "certs/$node.pem" ] || "$lockstep" cert node "$node" --host "$node" --ca certs --out certs
   [ -e "certs/$node-api.pem" ] || "$lockstep" cert server "$node-api" --host "$node" --host localhost --host 127.0.0.1 --ca certs --out certs
 done
-# The containers run with your group and without your user: nodes' keys are readable for the group,
-# the CA's key for nobody else.
+[ -s certs/metrics-token ] || od -An -N16 -tx1 /dev/urandom | tr -d ' \n' >certs/metrics-token
+# The containers run with your group ID but not your user ID, so the group can read the nodes' keys.
+# Only you can read the CA's key.
 chmod 0750 certs
 chmod 0644 certs/ca.pem certs/node-?.pem certs/node-?-api.pem
 chmod 0640 certs/node-?-key.pem certs/node-?-api-key.pem

@@ -1,7 +1,7 @@
-# Three nodes as a StatefulSet, each on a machine and a volume of its own.
+# Three nodes as a StatefulSet, each with its own machine and volumes.
 #
-# docs/deploy/containers.md has the steps, and deploy/helm/lockstep is the same as a chart. The certificates are made on
-# your machine, where the CA's key stays:
+# See docs/deploy/containers.md for the steps, and deploy/helm/lockstep for the equivalent Helm chart.
+# Create the certificates on your own machine, and keep the CA's private key there:
 #   lockstep cert ca --out ca
 #   lockstep cert node lockstep-0 --host lockstep-0.lockstep-nodes --ca ca --out certs
 #   lockstep cert server lockstep-0-api --host lockstep --host lockstep-0.lockstep-nodes --host 127.0.0.1 --ca ca --out certs
@@ -12,16 +12,19 @@
 #   kubectl create secret generic lockstep-certs --from-file=ca/ca.pem --from-file=certs
 #   kubectl apply -f kubernetes.yaml
 #
-# 'init' comes from the pod itself and needs no token. Pods are ready once they are unsealed, and sealed after each restart:
+# Initialize the cluster from inside a pod, where no init token is needed. Then unseal it, so that the pods become
+# ready. A pod is sealed again after each restart.
 #   kubectl exec -it lockstep-0 -- /lockstep operator init --shares 5 --threshold 3
 #   kubectl exec -it lockstep-0 -- /lockstep operator unseal --cluster
 #
-# A changed StatefulSet restarts no pod by itself. Take one pod at a time, the leader last, and only while all three are ready:
+# Changing the StatefulSet does not restart the pods. Restart one pod at a time, with the leader last, and only while
+# all three are ready:
 #   nodes=$(echo https://lockstep-{0,1,2}.lockstep-nodes:8200 | tr ' ' ,)
 #   kubectl exec lockstep-0 -- /lockstep health --all --addr "$nodes" && kubectl delete pod lockstep-2
 #   kubectl exec -it lockstep-2 -- /lockstep operator unseal
 #
-# Who may exec into a pod, read the Secret or change the StatefulSet is as mighty as root on a node: leave that to operators.
+# Permission to exec into a pod, read the Secret or change the StatefulSet is equivalent to root access to a node.
+# Give these permissions only to operators.
 apiVersion: v1
 kind: Service
 metadata:
@@ -38,7 +41,7 @@ spec:
     - {name: vault, port: 8400}
     - {name: kmip, port: 5696}
 ---
-# For clients: https://lockstep:8200, the nodes that can serve.
+# For clients: https://lockstep:8200 routes to the nodes that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -48,11 +51,11 @@ spec:
   selector: {app: lockstep}
   ports:
     - {name: api, port: 8200}
-    # The target is a name, so that a pod which was started without this port gets no requests.
+    # The target port is named, so that a pod started without this port receives no requests on it.
     - {name: vault, port: 8400, targetPort: vault}
     - {name: kmip, port: 5696, targetPort: kmip}
 ---
-# One node at a time may be taken away.
+# Only one pod can be evicted at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -71,12 +74,12 @@ metadata:
 spec:
   serviceName: lockstep-nodes
   replicas: 3
-  # The cluster forms when all nodes are there; none waits for another to be ready.
+  # Start the pods together, because the cluster forms only when all nodes are running.
   podManagementPolicy: Parallel
-  # With Parallel, a rolling update would take a second pod while another is down or sealed, and with it the majority.
+  # With Parallel, a rolling update could stop a pod while another is down or sealed, and lose the quorum.
   updateStrategy:
     type: OnDelete
-    rollingUpdate: null # removes the default from a StatefulSet that exists already
+    rollingUpdate: null # removes the default from an existing StatefulSet
   selector:
     matchLabels: {app: lockstep}
   template:
@@ -84,14 +87,14 @@ spec:
       labels: {app: lockstep}
     spec:
       automountServiceAccountToken: false
-      enableServiceLinks: false # they would be variables called LOCKSTEP_*
+      enableServiceLinks: false # service links would add variables named LOCKSTEP_*
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch # The default opens the node's files to the group at each start.
+        fsGroupChangePolicy: OnRootMismatch # The default gives the group access to the node's files at each start.
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
@@ -128,7 +131,7 @@ spec:
             - {name: peer, containerPort: 8300}
             - {name: vault, containerPort: 8400}
             - {name: kmip, containerPort: 5696}
-          # Ready is who can serve. A sealed node is alive: nothing but an operator can help it, and a restart least of all.
+          # A pod is ready when it can serve. A sealed pod stays live, because a restart would not unseal it.
           readinessProbe:
             httpGet: {path: /v1/sys/health, port: api, scheme: HTTPS}
             periodSeconds: 2

@@ -1,5 +1,5 @@
-# The KMS v2 plugin as a static pod: set the image and the addresses, and copy this file to /etc/kubernetes/manifests on each control plane
-# machine. See docs/integrations/kubernetes-secrets.md.
+# The KMS v2 plugin as a static pod. Set the image and the addresses, and copy this file to /etc/kubernetes/manifests
+# on each control plane machine. See docs/integrations/kubernetes-secrets.md.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -8,7 +8,7 @@ metadata:
 spec:
   hostNetwork: true # the pod network needs the API server, which needs this pod
   priorityClassName: system-node-critical
-  priority: 2000001000 # of that class, which the kubelet does not look up
+  priority: 2000001000 # the value of system-node-critical, because the kubelet does not look up the class
   containers:
     - name: plugin
       image: registry.example.com/lockstep:v1
@@ -19,7 +19,7 @@ spec:
         - --credentials=/etc/lockstep-kubernetes/credentials
       env:
         - name: LOCKSTEP_ADDR
-          value: https://kms-1.example.com:8200,https://kms-2.example.com:8200,https://kms-3.example.com:8200
+          value: https://kms1.example.com:8200,https://kms2.example.com:8200,https://kms3.example.com:8200
         - name: LOCKSTEP_CACERT
           value: /etc/lockstep-kubernetes/ca.pem
       resources:
@@ -33,7 +33,7 @@ spec:
       volumeMounts:
         - {name: socket, mountPath: /run/lockstep-kubernetes}
         - {name: settings, mountPath: /etc/lockstep-kubernetes, readOnly: true}
-  volumes: # directories, because a mounted file would not show its replacement
+  volumes: # mount directories, because a mounted file is not updated when it is replaced on the host
     - name: socket
       hostPath: {path: /run/lockstep-kubernetes, type: DirectoryOrCreate}
     - name: settings

@@ -18,7 +18,7 @@ fi
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload || true
 if systemctl is-active --quiet lockstep.service; then
-  echo "lockstep: The node was not restarted, and runs its old version until it is."
-  echo "lockstep: Take one node at a time, the leader last: run"
+  echo "lockstep: The node was not restarted, so it still runs the old version."
+  echo "lockstep: Restart one node at a time, with the leader last: run"
   echo "lockstep: 'systemctl restart lockstep', and unseal it before the next."
 fi

@@ -73,8 +73,8 @@ tests:
           - exp_labels: {severity: warning, job: lockstep}
             exp_annotations:
               summary: "Prometheus does not scrape every member of lockstep"
-              description: "The cluster has 3 members, and fewer of them are targets: nothing would be said of the others."
-              runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations/nodes.md, Replacing a node)."
+              description: "The cluster has 3 members, but fewer scrape targets. Members that are not scraped raise no alerts."
+              runbook: "Run 'lockstep operator members' and add the missing members to the scrape targets. If a member is permanently lost, remove it from the cluster (docs/operations/nodes.md, Replacing a node)."
   - name: LockstepNodeNotWatched is silent
     interval: 15s
     input_series:
@@ -113,9 +113,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, instance: a}
             exp_annotations:
-              summary: "a knows of no new backup"
-              description: "By its schedule there should have been one 1h 10m 0s ago. What was changed since the last one is lost with the nodes' disks."
-              runbook: "'lockstep status' says why the last one failed, and the node's log has the details. A sealed node makes none: unseal it. Until it is repaired: 'lockstep operator snapshot save FILE'."
+              summary: "a reports an overdue backup"
+              description: "A backup was due 1h 10m 0s ago. If all disks are lost, changes since the last backup cannot be recovered."
+              runbook: "Run 'lockstep status' to see why the last backup failed, and check the node's log for details. Unseal any sealed nodes, because they cannot create backups. Until scheduled backups work again, back up manually with 'lockstep operator snapshot save FILE'."
   - name: LockstepBackupOverdue is silent
     interval: 1m
     input_series:
@@ -271,9 +271,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep}
             exp_annotations:
-              summary: "lockstep loses its quorum with the next node"
-              description: "The leader hears of 2 healthy voters. One more that fails and changes are refused."
-              runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations/nodes.md, Replacing a node)."
+              summary: "lockstep will lose quorum if one more voter fails"
+              description: "The leader is in contact with 2 healthy voters. If one more fails, writes stop."
+              runbook: "Run 'lockstep operator members' to find the unhealthy voters. Repair or replace them (docs/operations/nodes.md, Replacing a node)."
   - name: LockstepQuorumAtRisk is silent
     interval: 15s
     input_series:
@@ -310,9 +310,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep}
             exp_annotations:
-              summary: "lockstep changes its leader again and again"
-              description: "A node has seen about 40.35 changes in 15 minutes. Each stops changes for about a second."
-              runbook: "Look for a slow disk (lockstep_log_append_duration_seconds), a busy machine and a network that loses packets (lockstep_raft_last_contact_seconds). Far apart nodes want a longer raft.heartbeat_timeout."
+              summary: "lockstep has frequent leader changes"
+              description: "A node has seen about 40.35 leader changes in 15 minutes. Each pauses writes for about a second."
+              runbook: "Check for slow disks (lockstep_log_append_duration_seconds), overloaded hosts and packet loss (lockstep_raft_last_contact_seconds). If latency between nodes is high, increase raft.heartbeat_timeout."
   - name: LockstepLeaderUnstable is silent
     interval: 15s
     input_series:
@@ -347,9 +347,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: lockstep, instance: a}
             exp_annotations:
-              summary: "a stops serving cryptography in 29 s"
-              description: "The node has not heard for half of revocation_bound that it is up to date. At 0 it refuses cryptography with no_lease."
-              runbook: "There is no leader, or this node does not reach it: look at the network and at lockstep_raft_last_contact_seconds. Nothing has to be done on the node itself."
+              summary: "a stops serving requests in 29 s"
+              description: "The node has not renewed its lease for half of revocation_bound. When the lease expires, requests fail with no_lease."
+              runbook: "Check that the cluster has a leader and that this node can reach it over the network (lockstep_raft_last_contact_seconds). No action is needed on the node itself."
   - name: LockstepLeaseNearEnd is silent
     interval: 15s
     input_series:
@@ -496,9 +496,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: lockstep, instance: a}
             exp_annotations:
-              summary: "1 records do not open on a"
-              description: "What these records describe is unavailable on the node."
-              runbook: "The node's log names the records. Compare with the other nodes: if they can read them, replace this node's data."
+              summary: "1 records cannot be decrypted on a"
+              description: "The data in these records is unavailable on the node."
+              runbook: "Find the affected records in the node's log. If the other nodes can read these records, replace this node's data."
   - name: LockstepRecordsUnreadable is silent
     interval: 15s
     input_series:
@@ -529,9 +529,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, instance: a}
             exp_annotations:
-              summary: "7 records stay sealed under keys that a rekey has replaced"
-              description: "No record has been sealed anew for an hour, as a sees it. Old keys stay in use until all are."
-              runbook: "The leader's log says why: look for 'sealing records anew'. 'lockstep operator rekey status' shows how many are left."
+              summary: "7 records are still encrypted with keys that a rekey has replaced"
+              description: "No record has been re-encrypted for an hour, according to a. The old keys stay in use until all records are re-encrypted."
+              runbook: "Search the leader's log for 'sealing records anew' to find the error. Run 'lockstep operator rekey status' to see how many records remain."
   - name: LockstepResealingStands is silent
     interval: 1m
     input_series:
@@ -671,9 +671,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, instance: a}
             exp_annotations:
-              summary: "The audit trail of a has not been anchored for 20m 0s"
-              description: "Heads of the chain are kept in the cluster's state every minute. What is cut off the trail's end since the last one is not found by 'lockstep audit verify'."
-              runbook: "Anchoring needs a leader and an unsealed node: look for LockstepNoQuorum, and for the error in the node's log. It catches up by itself."
+              summary: "The audit log of a has not been anchored for 20m 0s"
+              description: "The cluster normally stores the audit log's latest hash every minute. 'lockstep audit verify' cannot detect the truncation of records written since then."
+              runbook: "Check that the node is unsealed and that the cluster has a leader (see LockstepNoQuorum). Find the error in the node's log. Anchoring resumes automatically once the cause is fixed."
   - name: LockstepAuditAnchorOld is silent
     interval: 15s
     input_series:
@@ -738,9 +738,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, instance: a, directory: audit}
             exp_annotations:
-              summary: "The disk of the audit directory of a is full in 6d 22h 40m 0s"
-              description: "So it is at the pace of the last 6 hours. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
-              runbook: "Add space, or bound what is kept of the audit trail: audit.retain and audit.retain_size, or have files go once they are in an archive (docs/operations/audit.md). Leave audit.compress on."
+              summary: "The disk of the audit directory of a will be full in 6d 22h 40m 0s"
+              description: "This estimate is based on the last 6 hours. Below 64 MiB the node rejects writes; with a full audit disk it refuses all requests."
+              runbook: "Add disk space, or limit audit log retention with audit.retain and audit.retain_size. You can also have audit files deleted after they are archived (docs/operations/audit.md). Keep audit.compress enabled."
   - name: LockstepDiskFills is silent
     interval: 1m
     input_series:
@@ -774,8 +774,8 @@ tests:
           - exp_labels: {severity: warning, job: lockstep, account: "1", limit: max_key_bytes_per_account}
             exp_annotations:
               summary: "Account 1 is full or nearly so"
-              description: "At limits.max_key_bytes_per_account it stores nothing new. It can still use, revoke and delete what it has."
-              runbook: "Raise that setting on every node if their memory allows it, or ask the account's owner to make room (docs/reference/limits.md)."
+              description: "At limits.max_key_bytes_per_account the account cannot store new data. It can still use, revoke and delete existing resources."
+              runbook: "If the nodes have enough memory, raise the limit on every node. Otherwise, ask the account owner to delete unused resources (docs/reference/limits.md)."
   - name: LockstepAccountFull is silent
     interval: 1m
     input_series:
@@ -786,6 +786,80 @@ tests:
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 6m
+        exp_samples: []
+  - name: LockstepLimitNear fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="role_tokens",warning="limit_near"}'
+        values: '0.9x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="access_keys",warning="none"}'
+        values: '1x70'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepLimitNear"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepLimitNear
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, limit: role_tokens}
+            exp_annotations:
+              summary: "The limit role_tokens is at least 90% used"
+              description: "At the limit, application requests fail."
+              runbook: "Run 'lockstep doctor' to see which resource is near the limit and what to do (docs/reference/limits.md)."
+  - name: LockstepLimitNear is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="role_tokens",warning="limit_near"}'
+        values: '0.89x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="access_keys",warning="none"}'
+        values: '1x70'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
+  - name: LockstepLimitReminder fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="aliases",warning="limit_reminder"}'
+        values: '0.9x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="access_keys",warning="none"}'
+        values: '1x70'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples:
+          - labels: '{alertname="LockstepLimitReminder"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepLimitReminder
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, limit: aliases}
+            exp_annotations:
+              summary: "The limit aliases is at least 90% used"
+              description: "At the limit, no more can be added, but applications keep working."
+              runbook: "Run 'lockstep doctor' to see which resource is near the limit and what to do (docs/reference/limits.md)."
+  - name: LockstepLimitReminder is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="aliases",warning="limit_reminder"}'
+        values: '0.89x70'
+      - series: 'lockstep_limit_used_ratio{job="lockstep",instance="a",limit="access_keys",warning="none"}'
+        values: '1x70'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
         exp_samples: []
   - name: LockstepMemoryLow fires
     interval: 1m
@@ -808,9 +882,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, instance: a}
             exp_annotations:
-              summary: "Little memory is left on a"
-              description: "Over four fifths of what the node may use are in use. At the limit it stores nothing new and serves few requests at a time."
-              runbook: "Raise the memory limit of the container or unit (docs/operations/README.md), or destroy secrets that are not needed."
+              summary: "Memory is low on a"
+              description: "The node is using over 80% of its memory limit. At the limit it stores nothing new and serves few requests at a time."
+              runbook: "Raise the memory limit of the container or systemd unit (docs/operations/README.md), or destroy secrets that are no longer needed."
   - name: LockstepMemoryLow is silent
     interval: 1m
     input_series:
@@ -849,7 +923,7 @@ tests:
             exp_annotations:
               summary: "a refuses requests for lack of memory"
               description: "Clients get 429 and can retry. Health, metrics, unsealing and revocations are still served."
-              runbook: "If lockstep_memory_used_bytes stays near lockstep_memory_limit_bytes, raise the memory limit. Otherwise find the sender of large requests in the audit trail."
+              runbook: "If lockstep_memory_used_bytes stays near lockstep_memory_limit_bytes, raise the memory limit. Otherwise, use the audit log to find the client that sends large requests."
   - name: LockstepMemoryShort is silent
     interval: 1m
     input_series:
@@ -938,7 +1012,7 @@ tests:
             exp_annotations:
               summary: "Keys of lockstep are not rotated in time"
               description: "A rotation has been due for 1h 0m 1s."
-              runbook: "The leader's log names the key and the error. No rotation is done without a leader whose clock agrees with the voters' (LockstepClockOff) and that can audit."
+              runbook: "Find the key and the error in the leader's log. Check that the cluster has a leader, that the leader can write audit records, and that its clock is synchronized with the voters (see LockstepClockOff)."
   # b is cut off.
   - name: LockstepRotationOverdue is silent
     interval: 15s
@@ -984,7 +1058,7 @@ tests:
             exp_annotations:
               summary: "Keys or key material of lockstep are not destroyed in time"
               description: "DeleteKey has been due for 1h 0m 1s."
-              runbook: "The leader's log names the key and the error. Nothing is destroyed without a majority of voters whose clocks say that its time has come."
+              runbook: "Find the key and the error in the leader's log. Check the voters and their clocks: nothing is destroyed until a majority of the voters agree that the scheduled time has passed."
   # b is cut off.
   - name: LockstepDestructionOverdue is silent
     interval: 15s
@@ -1026,9 +1100,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, key_id: 1234abcd-12ab-34cd-56ef-1234567890ab}
             exp_annotations:
-              summary: "Key 1234abcd-12ab-34cd-56ef-1234567890ab is to be deleted and somebody needs it"
-              description: "A caller who may use the key was refused within the last hour because it is scheduled for deletion."
-              runbook: "'lockstep key last-usage KEY' and 'lockstep audit report KEY' say who; without a key here, 'lockstep audit search --error invalid_state' says which. If the key is needed: 'lockstep key cancel-deletion KEY', then enable it. After its deletion what it encrypted is lost."
+              summary: "Key 1234abcd-12ab-34cd-56ef-1234567890ab is pending deletion but still in use"
+              description: "An authorized request was refused within the last hour because the key is scheduled for deletion."
+              runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
   # No key is named.
   - name: LockstepKeyPendingDeletionInUse fires
     interval: 15s
@@ -1049,9 +1123,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep}
             exp_annotations:
-              summary: "A key of lockstep is to be deleted and somebody needs it"
-              description: "A caller who may use the key was refused within the last hour because it is scheduled for deletion."
-              runbook: "'lockstep key last-usage KEY' and 'lockstep audit report KEY' say who; without a key here, 'lockstep audit search --error invalid_state' says which. If the key is needed: 'lockstep key cancel-deletion KEY', then enable it. After its deletion what it encrypted is lost."
+              summary: "A key of lockstep is pending deletion but still in use"
+              description: "An authorized request was refused within the last hour because the key is scheduled for deletion."
+              runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
   - name: LockstepKeyPendingDeletionInUse is silent
     interval: 15s
     input_series:
@@ -1100,9 +1174,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, instance: a, certificate: peer}
             exp_annotations:
-              summary: "The peer certificate of a ends in 19d 22h 0m 0s"
-              description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-              runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+              summary: "The peer certificate of a expires in 19d 22h 0m 0s"
+              description: "After the certificate expires, connections with clients (api), other nodes (peer) or syslog collectors (audit) fail."
+              runbook: "Renew the certificate with the same private key, using 'lockstep cert renew' or your CA, and replace the certificate file. The node loads the new certificate within a minute. If it does not, check the node's log."
   - name: LockstepCertificateExpiring is silent
     interval: 15s
     input_series:
@@ -1135,9 +1209,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, instance: a, certificate: peer}
             exp_annotations:
-              summary: "The peer certificate of a ends in 12d 22h 0m 0s"
-              description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-              runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+              summary: "The peer certificate of a expires in 12d 22h 0m 0s"
+              description: "After the certificate expires, connections with clients (api), other nodes (peer) or syslog collectors (audit) fail."
+              runbook: "Renew the certificate with the same private key, using 'lockstep cert renew' or your CA, and replace the certificate file. The node loads the new certificate within a minute. If it does not, check the node's log."
   - name: LockstepCertificateExpiresSoon is silent
     interval: 15s
     input_series:
@@ -1170,9 +1244,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: lockstep, instance: a, certificate: peer}
             exp_annotations:
-              summary: "The peer certificate of a ends in 1d 23h 59m 0s"
-              description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-              runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
+              summary: "The peer certificate of a expires in 1d 23h 59m 0s"
+              description: "After the certificate expires, connections with clients (api), other nodes (peer) or syslog collectors (audit) fail."
+              runbook: "Immediately renew the certificate with the same private key, using 'lockstep cert renew' or your CA, and replace the certificate file. The node loads the new certificate within a minute. If it does not, check the node's log."
   - name: LockstepCertificateExpiresNow is silent
     interval: 15s
     input_series:
@@ -1208,8 +1282,8 @@ tests:
           - exp_labels: {severity: critical, job: lockstep}
             exp_annotations:
               summary: "lockstep fails 1.667% of its requests"
-              description: "At this rate a month's errors are used up in two days."
-              runbook: "The dashboard 'Lockstep operations' says which operation and outcome; the audit trail says which error codes ('lockstep audit search --error CODE')."
+              description: "At this rate the monthly error budget is used up in two days."
+              runbook: "Open the 'Lockstep operations' dashboard to find the failing operations and their outcomes. Then check the error codes in the audit log ('lockstep audit search --error CODE')."
   # The errors ended ten minutes ago: the long window has them still, the short one not. What callers do wrong does not count.
   - name: LockstepErrorBudgetBurnsFast is silent
     interval: 1m
@@ -1264,8 +1338,8 @@ tests:
           - exp_labels: {severity: warning, job: lockstep}
             exp_annotations:
               summary: "lockstep fails 0.8333% of its requests"
-              description: "At this rate a month's errors are used up in five days."
-              runbook: "The dashboard 'Lockstep operations' says which operation and outcome; the audit trail says which error codes ('lockstep audit search --error CODE')."
+              description: "At this rate the monthly error budget is used up in five days."
+              runbook: "Open the 'Lockstep operations' dashboard to find the failing operations and their outcomes. Then check the error codes in the audit log ('lockstep audit search --error CODE')."
   - name: LockstepErrorBudgetBurnsSlowly is silent
     interval: 1m
     input_series:
@@ -1501,9 +1575,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: lockstep, instance: a}
             exp_annotations:
-              summary: "a is cut off, and stops serving cryptography in 2h 0m 0s"
-              description: "Less than half of its site's bound is left, and less than a day. The bound cannot be extended without a leader."
-              runbook: "Bring the link back, or send the clients to another site. If the site with the votes is lost, gather the share holders, and begin with 'lockstep operator site failover SITE --drill'."
+              summary: "a is cut off, and stops serving requests in 2h 0m 0s"
+              description: "Less than half of the site's revocation bound is left, and less than a day. The bound cannot be extended without a leader."
+              runbook: "Repair the network link, or direct clients to another site. If the site with the voters is lost, gather the key share holders and start with a failover drill: 'lockstep operator site failover SITE --drill'."
   # The site's bound has ended.
   - name: LockstepLeaseNearEnd fires
     interval: 1m
@@ -1714,8 +1788,8 @@ tests:
           - exp_labels: {severity: critical, job: lockstep, instance: a, key_store: cks-1}
             exp_annotations:
               summary: "Key store cks-1 fails the health checks of a"
-              description: "The store's keys probably neither encrypt nor decrypt at this node. Other keys are not affected."
-              runbook: "The node's log has the cause. If only some nodes fail, compare their key_store_hosts, key_store_ca_file and routes."
+              description: "The store's keys probably cannot encrypt or decrypt at this node. Other keys are not affected."
+              runbook: "Find the cause in the node's log. If only some nodes are affected, compare key_store_hosts, key_store_ca_file and the network routes across nodes."
   - name: LockstepKeyStoreUnhealthy is silent
     interval: 15s
     input_series:
@@ -1754,7 +1828,7 @@ tests:
             exp_annotations:
               summary: "Over 5% of the calls of a to key store cks-1 fail"
               description: "Callers of the store's keys get errors."
-              runbook: "The label outcome of lockstep_key_store_requests_total says why, and 'lockstep audit search --error custom_key_store_failed' says for whom."
+              runbook: "Check the outcome label of lockstep_key_store_requests_total for the cause. Run 'lockstep audit search --error custom_key_store_failed' to find the affected callers."
   - name: LockstepKeyStoreErrors is silent
     interval: 15s
     input_series:
@@ -1796,8 +1870,8 @@ tests:
           - exp_labels: {severity: warning, job: lockstep, instance: a, key_store: cks-1}
             exp_annotations:
               summary: "A tenth of the calls of a to key store cks-1 take over 250 ms"
-              description: "Calls fail when they take a second."
-              runbook: "Check the load of the proxy and its key manager, and the network between the node and the proxy."
+              description: "Calls time out after one second."
+              runbook: "Check the load on the proxy and its key manager. Check the network between the node and the proxy."
   - name: LockstepKeyStoreSlow is silent
     interval: 15s
     input_series:
@@ -1837,7 +1911,7 @@ tests:
           - exp_labels: {severity: warning, job: lockstep, account: "1", client: db}
             exp_annotations:
               summary: "A certificate of the KMIP client db of account 1 has less than 30 days left"
-              description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+              description: "After the certificate expires, the client cannot fetch its keys, and a database that needs them does not start."
               runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
   - name: LockstepKMIPClientExpiring is silent
     interval: 15s
@@ -1872,7 +1946,7 @@ tests:
           - exp_labels: {severity: critical, job: lockstep, account: "1", client: db}
             exp_annotations:
               summary: "A certificate of the KMIP client db of account 1 has less than 3 days left"
-              description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+              description: "After the certificate expires, the client cannot fetch its keys, and a database that needs them does not start."
               runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
   - name: LockstepKMIPClientExpiresNow is silent
     interval: 15s
@@ -1906,9 +1980,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: lockstep, key_store: cks-1}
             exp_annotations:
-              summary: "The certificate of the proxy of key store cks-1 ends within 14 days"
-              description: "From then on the store's keys neither encrypt nor decrypt."
-              runbook: "Renew it at the proxy. If its CA changes, first add the new CA to key_store_ca_file and restart the nodes one at a time."
+              summary: "The certificate of the proxy of key store cks-1 expires within 14 days"
+              description: "After the certificate expires, the store's keys cannot encrypt or decrypt."
+              runbook: "Renew the proxy's certificate. If the CA changes, first add the new CA to key_store_ca_file and restart the nodes one at a time."
   - name: LockstepKeyStoreCertificateExpiring is silent
     interval: 15s
     input_series:
@@ -1944,8 +2018,8 @@ tests:
           - exp_labels: {severity: warning, job: lockstep, key_store: cks-1}
             exp_annotations:
               summary: "The credential of key store cks-1 is over a year old"
-              description: "It goes on working, but has had a long time to leak."
-              runbook: "Add a second credential at the proxy, give it to 'lockstep custom-key-store update', and then remove the first."
+              description: "The credential still works. Rotate it to limit the risk of a leak."
+              runbook: "Add a new credential to the proxy, and switch to it with 'lockstep custom-key-store update'. Then remove the old credential from the proxy."
   - name: LockstepKeyStoreCredentialOld is silent
     interval: 15s
     input_series:
@@ -1961,3 +2035,35 @@ tests:
       - alertname: LockstepKeyStoreCredentialOld
         eval_time: 20m
         exp_alerts: []
+  - name: LockstepApprovalsWaiting fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_lag_seconds{job="lockstep",instance="a"}'
+        values: '1x60'
+      - series: 'lockstep_approvals_waiting{job="lockstep",instance="a",kind="request"}'
+        values: '1x60'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="LockstepApprovalsWaiting"}'
+            value: 1
+  - name: LockstepApprovalsWaiting is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_lag_seconds{job="lockstep",instance="a"}'
+        values: '1x60'
+      - series: 'lockstep_approvals_waiting{job="lockstep",instance="a",kind="request"}'
+        values: '1x20 0x40'
+      - series: 'lockstep_lag_seconds{job="lockstep",instance="b"}'
+        values: '60x60'
+      - series: 'lockstep_approvals_waiting{job="lockstep",instance="b",kind="request"}'
+        values: '1x60'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: []

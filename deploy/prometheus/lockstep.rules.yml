@@ -1,7 +1,8 @@
-# Alerts of a Lockstep cluster. A job of Prometheus is one cluster, see prometheus.yml.
+# Alert rules for Lockstep. Use one Prometheus job per cluster, as in prometheus.yml.
 #
-# severity critical: something is refused or will be soon, somebody should look now. warning: look today.
-# The annotation runbook says what to do first; docs/concepts.md explains the words.
+# Severity "critical": requests are failing or will fail soon. Respond immediately.
+# Severity "warning": investigate the same day.
+# The runbook annotation gives the first steps to take. See docs/concepts.md for terminology.
 groups:
   - name: lockstep-nodes
     rules:
@@ -10,119 +11,119 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
           description: "Prometheus has not been able to scrape {{ $labels.instance }} for 2 minutes."
-          runbook: "Look whether the process runs and the address is right ('lockstep operator status'). A node that was started is sealed: unseal it with 'lockstep operator unseal --cluster'."
+          runbook: "Run 'lockstep operator status'. Check that the process is running and that the scrape address is correct. If the node is sealed after a restart, run 'lockstep operator unseal --cluster'."
       - alert: LockstepNotWatched
         expr: absent(up{job=~"lockstep.*"})
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Prometheus scrapes no Lockstep node"
+          summary: "Prometheus is not scraping any Lockstep node"
           description: "No target has a job whose name begins with lockstep, so nodes that are down or not scraped raise no alert."
-          runbook: "Compare the configuration of Prometheus with deploy/prometheus/prometheus.yml: the job's name and its targets."
+          runbook: "Compare the job name and targets in your Prometheus configuration with deploy/prometheus/prometheus.yml."
       - alert: LockstepNodeNotWatched
         expr: max by (job) (lockstep_members and on (job, instance) lockstep_lag_seconds < 60) > count by (job) (up{job=~"lockstep.*"})
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Prometheus does not scrape every member of {{ $labels.job }}"
-          description: "The cluster has {{ $value }} members, and fewer of them are targets: nothing would be said of the others."
-          runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations/nodes.md, Replacing a node)."
+          description: "The cluster has {{ $value }} members, but fewer scrape targets. Members that are not scraped raise no alerts."
+          runbook: "Run 'lockstep operator members' and add the missing members to the scrape targets. If a member is permanently lost, remove it from the cluster (docs/operations/nodes.md, Replacing a node)."
       - alert: LockstepNodeSealed
         expr: lockstep_sealed == 1 and on (job, instance) lockstep_initialized == 1
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is sealed"
-          description: "The node has been sealed for 5 minutes. It serves no cryptography."
-          runbook: "Find out why (a restart, or NodeSealed and Seal in the audit trail). Unseal with 'lockstep operator unseal --cluster'."
+          description: "The node has been sealed for 5 minutes. It cannot serve requests."
+          runbook: "Check whether the node restarted, and search the audit log for NodeSealed and Seal events. Then run 'lockstep operator unseal --cluster'."
       - alert: LockstepCannotUnseal
         expr: lockstep_auto_unseal_ready == 0 and on (job, instance) lockstep_sealed == 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} would stay sealed after a restart"
-          description: "Its provider (auto_unseal) fails, or the cluster has no key of it. Key shares unseal the node all the same."
-          runbook: "'lockstep doctor' says which it is, and the node's log has the details. Do not restart nodes without holders of key shares at hand until it is repaired."
+          description: "The auto_unseal provider is failing, or its key has not been added to the cluster. You can still unseal the node with key shares."
+          runbook: "Run 'lockstep doctor' to find the cause, and check the node's log for details. Until auto-unseal works again, restart nodes only when key share holders are available."
       - alert: LockstepNoQuorum
         expr: max by (job) (lockstep_leader_known) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has no leader"
-          description: "No node that answers knows of a leader. Changes are refused, and cryptography stops when the leases end (lockstep_lease_remaining_seconds)."
-          runbook: "Bring nodes or the network between them back: a majority of the voters must reach each other. 'lockstep operator status' names those that do not answer. If a site with the majority is lost, begin with 'lockstep operator site failover SITE --drill'."
+          description: "No reachable node has a leader. Writes fail, and cryptographic operations stop when the leases expire (lockstep_lease_remaining_seconds)."
+          runbook: "Run 'lockstep operator status' to find the unreachable nodes. Start them or repair the network so that a majority of the voters can reach each other. If the site with the majority is lost, start with a failover drill: 'lockstep operator site failover SITE --drill'."
       - alert: LockstepQuorumAtRisk
         expr: max by (job) (lockstep_voters_healthy) < floor(max by (job) (lockstep_voters) / 2) + 2 and on (job) max by (job) (lockstep_voters) >= 3
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} loses its quorum with the next node"
-          description: "The leader hears of {{ $value }} healthy voters. One more that fails and changes are refused."
-          runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations/nodes.md, Replacing a node)."
+          summary: "{{ $labels.job }} will lose quorum if one more voter fails"
+          description: "The leader is in contact with {{ $value }} healthy voters. If one more fails, writes stop."
+          runbook: "Run 'lockstep operator members' to find the unhealthy voters. Repair or replace them (docs/operations/nodes.md, Replacing a node)."
       - alert: LockstepLeaderUnstable
         expr: max by (job) (increase(lockstep_raft_leader_changes_total[15m])) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} changes its leader again and again"
-          description: "A node has seen about {{ $value | humanize }} changes in 15 minutes. Each stops changes for about a second."
-          runbook: "Look for a slow disk (lockstep_log_append_duration_seconds), a busy machine and a network that loses packets (lockstep_raft_last_contact_seconds). Far apart nodes want a longer raft.heartbeat_timeout."
+          summary: "{{ $labels.job }} has frequent leader changes"
+          description: "A node has seen about {{ $value | humanize }} leader changes in 15 minutes. Each pauses writes for about a second."
+          runbook: "Check for slow disks (lockstep_log_append_duration_seconds), overloaded hosts and packet loss (lockstep_raft_last_contact_seconds). If latency between nodes is high, increase raft.heartbeat_timeout."
       - alert: LockstepLeaseNearEnd
         expr: lockstep_lease_remaining_seconds < 0.5 * lockstep_revocation_bound_seconds and on (job, instance) lockstep_sealed == 0 unless on (job, instance) lockstep_cut_off == 1
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} stops serving cryptography in {{ $value }} s"
-          description: "The node has not heard for half of revocation_bound that it is up to date. At 0 it refuses cryptography with no_lease."
-          runbook: "There is no leader, or this node does not reach it: look at the network and at lockstep_raft_last_contact_seconds. Nothing has to be done on the node itself."
+          summary: "{{ $labels.instance }} stops serving requests in {{ $value }} s"
+          description: "The node has not renewed its lease for half of revocation_bound. When the lease expires, requests fail with no_lease."
+          runbook: "Check that the cluster has a leader and that this node can reach it over the network (lockstep_raft_last_contact_seconds). No action is needed on the node itself."
       - alert: LockstepClockOff
         expr: lockstep_clock_synchronized == 0 and on (job, instance) lockstep_leader_known == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} is off"
-          description: "The clock is more than 10 s from the voters' median, or that is not known. As leader the node would do no scheduled work."
-          runbook: "Repair time synchronization on the node; lockstep_clock_offset_seconds says by how much it is off."
+          description: "The clock is more than 10 s from the voters' median, or its offset is unknown. As the leader, this node would not run scheduled tasks."
+          runbook: "Fix time synchronization on the node. The metric lockstep_clock_offset_seconds shows the clock offset."
       - alert: LockstepTimeAhead
         expr: max by (job) (lockstep_time_ahead_seconds) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The time of {{ $labels.job }} is ahead of its clocks"
+          summary: "The cluster time of {{ $labels.job }} is ahead of its clocks"
           description: "The clocks of most voters were ahead, or are behind now."
-          runbook: "Repair time synchronization on all nodes. Then 'lockstep operator snapshot release' sets the cluster's time back. Add --hold-deletions while nodes are left behind."
+          runbook: "Fix time synchronization on all nodes. Then run 'lockstep operator snapshot release' to reset the cluster time. Add --hold-deletions if any nodes have not yet rejoined after a failover or recovery."
       - alert: LockstepDeletionsHeld
         expr: max by (job) (lockstep_deletions_held) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Deletions of keys in {{ $labels.job }} are held"
-          description: "The cluster has not seen their waiting period pass: it was restored, recovered, off or sealed, or its clocks jumped."
-          runbook: "After a failover or recovery, first rejoin the nodes left behind. Check the nodes' clocks. 'lockstep operator snapshot release --dry-run' lists the keys. Cancel the deletions that you do not want, then release."
+          summary: "Key deletions in {{ $labels.job }} are held"
+          description: "The cluster cannot confirm that the waiting periods have passed: it was restored, recovered, stopped or sealed, or its clocks jumped."
+          runbook: "After a failover or recovery, first rejoin the nodes that were left behind. Check the clocks on all nodes. Run 'lockstep operator snapshot release --dry-run' to list the affected keys. Cancel any unwanted deletions, then repeat the command without --dry-run."
       - alert: LockstepStateDiffers
         expr: lockstep_quarantined == 1 or lockstep_digest_split == 1
         labels: {severity: critical}
         annotations:
-          summary: "The state of {{ $labels.instance }} differs from the others'"
-          description: "The node is quarantined, or the nodes' states differ and none has a majority, so that nobody writes."
-          runbook: "Quarantined: stop it, move its data directory away and keep it, start it; after a failover, also run 'lockstep operator snapshot merge DIR'. No majority: keep every data directory, run 'lockstep operator fsck' on copies, restore."
+          summary: "The state of {{ $labels.instance }} differs from the other nodes"
+          description: "The node is quarantined, or the nodes' states differ and none has a majority, so writes fail."
+          runbook: "If the node is quarantined, stop it, move its data directory to a safe place, and start the node again. After a failover, also run 'lockstep operator snapshot merge DIR' on the moved directory. If no state has a majority, keep every data directory, run 'lockstep operator fsck' on copies of them, and restore the cluster."
       - alert: LockstepRecordsUnreadable
         expr: lockstep_unreadable_records > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} records do not open on {{ $labels.instance }}"
-          description: "What these records describe is unavailable on the node."
-          runbook: "The node's log names the records. Compare with the other nodes: if they can read them, replace this node's data."
+          summary: "{{ $value }} records cannot be decrypted on {{ $labels.instance }}"
+          description: "The data in these records is unavailable on the node."
+          runbook: "Find the affected records in the node's log. If the other nodes can read these records, replace this node's data."
       - alert: LockstepResealingStands
         expr: lockstep_old_key_records > 0 and lockstep_old_key_records >= lockstep_old_key_records offset 1h
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} records stay sealed under keys that a rekey has replaced"
-          description: "No record has been sealed anew for an hour, as {{ $labels.instance }} sees it. Old keys stay in use until all are."
-          runbook: "The leader's log says why: look for 'sealing records anew'. 'lockstep operator rekey status' shows how many are left."
+          summary: "{{ $value }} records are still encrypted with keys that a rekey has replaced"
+          description: "No record has been re-encrypted for an hour, according to {{ $labels.instance }}. The old keys stay in use until all records are re-encrypted."
+          runbook: "Search the leader's log for 'sealing records anew' to find the error. Run 'lockstep operator rekey status' to see how many records remain."
   - name: lockstep-sites
     rules:
       - alert: LockstepSiteAway
@@ -130,49 +131,49 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Site {{ $labels.site }} of {{ $labels.job }} is away"
-          description: "The leader hears none of its nodes. If they run, they serve until the bound of their site ends, and revocations do not reach them."
-          runbook: "Bring the link or the nodes back; the site catches up by itself. Do not remove its nodes. 'lockstep operator site status' says how long it may serve."
+          summary: "Site {{ $labels.site }} of {{ $labels.job }} is unreachable"
+          description: "The leader cannot reach any node at the site. If the nodes are running, they serve requests until their leases expire, and revocations do not reach them."
+          runbook: "Repair the network link or start the site's nodes. The site then catches up automatically. Do not remove its nodes. Run 'lockstep operator site status' to see how long the site can keep serving requests."
       - alert: LockstepSiteBehind
         expr: max by (job, site) (lockstep_site_behind_seconds > 30 or lockstep_site_behind_entries > 1000) unless on (job, site) lockstep_site_away == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} is behind"
-          description: "It is in contact, but over 30 seconds or 1,000 entries behind. A failover now would lack these changes."
-          runbook: "Look at the link and at the site's disks. 'lockstep operator site status' says how far it is behind."
+          description: "The site is reachable, but over 30 seconds or 1,000 entries behind. A failover now would lose these changes."
+          runbook: "Check the network link and the site's disks. Run 'lockstep operator site status' to see the replication lag."
       - alert: LockstepCutOff
         expr: lockstep_cut_off == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is cut off"
-          description: "The node hears no leader. It serves cryptography from the state that it has until its lease ends, and takes no changes."
-          runbook: "Do not restart it: that ends its lease. If only the link is down, wait for it. If the site with the votes is lost, begin with 'lockstep operator site failover SITE --drill'."
+          description: "The node cannot reach a leader. It serves cryptographic requests from its local state until its lease expires, and rejects writes."
+          runbook: "Do not restart the node, because it would lose its lease. If only the network link is down, wait for it to recover. If the site with the voters is lost, start with a failover drill: 'lockstep operator site failover SITE --drill'."
       - alert: LockstepSiteBoundNearEnd
         expr: lockstep_lease_remaining_seconds < clamp_max(0.5 * lockstep_revocation_bound_seconds, 86400) and on (job, instance) lockstep_cut_off == 1
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is cut off, and stops serving cryptography in {{ $value | humanizeDuration }}"
-          description: "Less than half of its site's bound is left, and less than a day. The bound cannot be extended without a leader."
-          runbook: "Bring the link back, or send the clients to another site. If the site with the votes is lost, gather the share holders, and begin with 'lockstep operator site failover SITE --drill'."
+          summary: "{{ $labels.instance }} is cut off, and stops serving requests in {{ $value | humanizeDuration }}"
+          description: "Less than half of the site's revocation bound is left, and less than a day. The bound cannot be extended without a leader."
+          runbook: "Repair the network link, or direct clients to another site. If the site with the voters is lost, gather the key share holders and start with a failover drill: 'lockstep operator site failover SITE --drill'."
       - alert: LockstepSiteUnfenced
         expr: max by (job, site) (lockstep_site_unfenced_nodes) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} may not know of the failover"
-          description: "If its nodes run, they may serve and take changes of their own. Revocations do not bind there."
-          runbook: "Keep these nodes off, or let them reach the others, and keep clients away. 'lockstep doctor' names them. Keep their data directories."
+          description: "If the site's nodes are running, they may still serve requests and accept writes. Revocations do not reach them."
+          runbook: "Run 'lockstep doctor' to list the affected nodes. Keep them stopped, or restore their network connection to the other nodes. Do not send client traffic to them, and do not delete their data directories."
       - alert: LockstepSiteLeftBehind
         expr: max by (job, site) (lockstep_site_left_behind_nodes) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} has nodes that a failover left behind"
-          description: "They get no changes and cannot take over. They may have keys that the cluster lacks."
-          runbook: "Start them with their data directories, and run 'lockstep operator site rejoin SITE', or without named sites 'lockstep operator rejoin'. Then unseal them."
+          description: "These nodes receive no updates and cannot take over. They may have keys that the cluster lacks."
+          runbook: "Start the nodes with their existing data directories. Run 'lockstep operator site rejoin SITE', or 'lockstep operator rejoin' if the cluster has no named sites. Then unseal the nodes."
       - alert: LockstepSiteUnmerged
         expr: max by (job, site) (lockstep_site_unmerged_nodes) > 0
         for: 1h
@@ -180,7 +181,7 @@ groups:
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} may have changes that are not merged"
           description: "Acknowledged keys and revocations may exist only in the data directories that a failover left behind."
-          runbook: "Run 'lockstep operator site rejoin SITE', or without named sites 'lockstep operator rejoin'. Until then, keep those directories and the key shares that open them."
+          runbook: "Run 'lockstep operator site rejoin SITE', or 'lockstep operator rejoin' if the cluster has no named sites. Until the rejoin is complete, keep the old data directories and the key shares that unseal them."
       - alert: LockstepOpenItems
         expr: max by (job) (lockstep_open_items) > 0
         for: 1h
@@ -196,7 +197,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} may lack changes after a merge below level 5"
           description: "The merge could not record open items. The nodes keep their former states for only 30 days."
-          runbook: "Finish the upgrade, then repeat the rejoin or merge. 'lockstep doctor' shows the command."
+          runbook: "Finish the upgrade, then repeat the rejoin or merge. Run 'lockstep doctor' to see the exact command."
   - name: lockstep-audit
     rules:
       - alert: LockstepAuditBlocked
@@ -205,39 +206,39 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot write its audit records"
-          description: "Fewer sinks than audit.require take records, so the node refuses everything with audit_blocked."
-          runbook: "Free space for the audit file or repair the sinks that lockstep_audit_sink_healthy shows as 0. The node recovers by itself."
+          description: "Fewer sinks than audit.require are accepting records, so the node refuses all requests with audit_blocked."
+          runbook: "Free disk space for the audit file, or repair the sinks for which lockstep_audit_sink_healthy is 0. The node then recovers automatically."
       - alert: LockstepAuditSinkUnhealthy
         expr: lockstep_audit_sink_healthy == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The audit sink {{ $labels.sink }} of {{ $labels.instance }} takes no records"
-          description: "The other sinks have the records. When fewer than audit.require work, everything is refused."
-          runbook: "Repair the sink: the disk of a file, the address and certificate of a syslog server. The node's log names the error."
+          summary: "The audit sink {{ $labels.sink }} of {{ $labels.instance }} is not accepting records"
+          description: "The other sinks have the records. If fewer sinks than audit.require are working, all requests are refused."
+          runbook: "Find the error in the node's log. For a file sink, check the disk. For a syslog sink, check the server's address and certificate."
       - alert: LockstepAuditRecordsMissed
         expr: increase(lockstep_audit_missed_records_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The audit sink {{ $labels.sink }} of {{ $labels.instance }} has not taken records"
-          description: "Records are in the other sinks but not in this one; AuditRecordsMissed in the trail names them."
-          runbook: "Repair the sink, and take the missing records from another one if it must be whole."
+          summary: "The audit sink {{ $labels.sink }} of {{ $labels.instance }} has missed records"
+          description: "Records are in the other sinks but not in this one; AuditRecordsMissed in the audit log identifies them."
+          runbook: "Repair the sink. If you need a complete audit log at this destination, get the missing records from another sink."
       - alert: LockstepAuditFilesStuck
         expr: lockstep_audit_sink_trouble == 1 and on (job, instance, sink) lockstep_audit_sink_healthy == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Files of the audit sink {{ $labels.sink }} of {{ $labels.instance }} cannot be synced, rotated, compressed or removed"
-          description: "Records are taken. Files that cannot be rotated or removed grow until the disk is full, and then everything is refused; by a sink that failed to sync no head of the trail is anchored."
-          runbook: "The node's log names the file and the error: look at the disk and at the permissions of the directory. Rotation is tried again every minute, the others every hour; after a failed sync restart the node once the disk is in order."
+          description: "Records are still being written. Files that cannot be rotated or removed grow until the disk is full, and then all requests are refused. A sink that failed to sync is not used to anchor the audit log."
+          runbook: "Find the file and the error in the node's log. Check the disk and the directory permissions. The node retries rotation every minute and other file operations every hour. After a failed sync, repair the disk and then restart the node."
       - alert: LockstepAuditAnchorOld
         expr: lockstep_audit_anchor_age_seconds > 600 and on (job, instance) lockstep_sealed == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The audit trail of {{ $labels.instance }} has not been anchored for {{ $value | humanizeDuration }}"
-          description: "Heads of the chain are kept in the cluster's state every minute. What is cut off the trail's end since the last one is not found by 'lockstep audit verify'."
-          runbook: "Anchoring needs a leader and an unsealed node: look for LockstepNoQuorum, and for the error in the node's log. It catches up by itself."
+          summary: "The audit log of {{ $labels.instance }} has not been anchored for {{ $value | humanizeDuration }}"
+          description: "The cluster normally stores the audit log's latest hash every minute. 'lockstep audit verify' cannot detect the truncation of records written since then."
+          runbook: "Check that the node is unsealed and that the cluster has a leader (see LockstepNoQuorum). Find the error in the node's log. Anchoring resumes automatically once the cause is fixed."
   - name: lockstep-storage
     rules:
       - alert: LockstepDiskLow
@@ -245,56 +246,72 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Little space is left for the {{ $labels.directory }} directory of {{ $labels.instance }}"
-          description: "Under 1 GB or a tenth of the file system is free. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
-          runbook: "Free or add space. Audit files: audit.retain and audit.retain_size bound what is kept."
+          summary: "Disk space is low for the {{ $labels.directory }} directory of {{ $labels.instance }}"
+          description: "Under 1 GB or a tenth of the file system is free. Below 64 MiB the node rejects writes; with a full audit disk it refuses all requests."
+          runbook: "Free or add disk space. To limit the space that audit files use, set audit.retain and audit.retain_size."
       - alert: LockstepDiskFills
         expr: lockstep_disk_remaining_seconds < 7 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The disk of the {{ $labels.directory }} directory of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}"
-          description: "So it is at the pace of the last 6 hours. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
-          runbook: "Add space, or bound what is kept of the audit trail: audit.retain and audit.retain_size, or have files go once they are in an archive (docs/operations/audit.md). Leave audit.compress on."
+          summary: "The disk of the {{ $labels.directory }} directory of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}"
+          description: "This estimate is based on the last 6 hours. Below 64 MiB the node rejects writes; with a full audit disk it refuses all requests."
+          runbook: "Add disk space, or limit audit log retention with audit.retain and audit.retain_size. You can also have audit files deleted after they are archived (docs/operations/audit.md). Keep audit.compress enabled."
       - alert: LockstepDiskFull
         expr: lockstep_disk_free_bytes < 256e6
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Almost no space is left for the {{ $labels.directory }} directory of {{ $labels.instance }}"
-          description: "Under 256 MB are free. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
-          runbook: "Free or add space now. Never delete files in the data directory."
+          description: "Under 256 MB are free. Below 64 MiB the node rejects writes; with a full audit disk it refuses all requests."
+          runbook: "Free or add disk space immediately. Never delete files in the data directory."
       - alert: LockstepAccountFull
         expr: max by (job, account, limit) (lockstep_account_used_ratio) >= 0.95
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Account {{ $labels.account }} is full or nearly so"
-          description: "At limits.{{ $labels.limit }} it stores nothing new. It can still use, revoke and delete what it has."
-          runbook: "Raise that setting on every node if their memory allows it, or ask the account's owner to make room (docs/reference/limits.md)."
+          description: "At limits.{{ $labels.limit }} the account cannot store new data. It can still use, revoke and delete existing resources."
+          runbook: "If the nodes have enough memory, raise the limit on every node. Otherwise, ask the account owner to delete unused resources (docs/reference/limits.md)."
+      - alert: LockstepLimitNear
+        expr: max by (job, limit) (lockstep_limit_used_ratio{warning="limit_near"}) >= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The limit {{ $labels.limit }} is at least 90% used"
+          description: "At the limit, application requests fail."
+          runbook: "Run 'lockstep doctor' to see which resource is near the limit and what to do (docs/reference/limits.md)."
+      - alert: LockstepLimitReminder
+        expr: max by (job, limit) (lockstep_limit_used_ratio{warning="limit_reminder"}) >= 0.9
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The limit {{ $labels.limit }} is at least 90% used"
+          description: "At the limit, no more can be added, but applications keep working."
+          runbook: "Run 'lockstep doctor' to see which resource is near the limit and what to do (docs/reference/limits.md)."
       - alert: LockstepMemoryLow
         expr: lockstep_memory_used_bytes / (lockstep_memory_limit_bytes > 0) > 0.8
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Little memory is left on {{ $labels.instance }}"
-          description: "Over four fifths of what the node may use are in use. At the limit it stores nothing new and serves few requests at a time."
-          runbook: "Raise the memory limit of the container or unit (docs/operations/README.md), or destroy secrets that are not needed."
+          summary: "Memory is low on {{ $labels.instance }}"
+          description: "The node is using over 80% of its memory limit. At the limit it stores nothing new and serves few requests at a time."
+          runbook: "Raise the memory limit of the container or systemd unit (docs/operations/README.md), or destroy secrets that are no longer needed."
       - alert: LockstepMemoryShort
         expr: increase(lockstep_memory_shed_total[5m]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses requests for lack of memory"
           description: "Clients get 429 and can retry. Health, metrics, unsealing and revocations are still served."
-          runbook: "If lockstep_memory_used_bytes stays near lockstep_memory_limit_bytes, raise the memory limit. Otherwise find the sender of large requests in the audit trail."
+          runbook: "If lockstep_memory_used_bytes stays near lockstep_memory_limit_bytes, raise the memory limit. Otherwise, use the audit log to find the client that sends large requests."
       - alert: LockstepLogTrouble
         expr: lockstep_log_trouble == 1
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot write its Raft log"
-          description: "A write failed or hangs, or too little space is free. The node takes no part in Raft and serves cryptography until its lease ends."
-          runbook: "Look at the disk and at the node's log. After an error, restart the node and unseal it; a hang and low space pass by themselves."
+          description: "A write failed or hangs, or too little space is free. The node does not participate in Raft, and serves cryptographic requests until its lease expires."
+          runbook: "Check the disk and the node's log. After a write error, restart and unseal the node. No restart is needed after a stalled write or low disk space: the node recovers when the condition clears."
   - name: lockstep-backups
     rules:
       - alert: LockstepBackupOverdue
@@ -302,20 +319,20 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} knows of no new backup"
-          description: "By its schedule there should have been one {{ $value | humanizeDuration }} ago. What was changed since the last one is lost with the nodes' disks."
-          runbook: "'lockstep status' says why the last one failed, and the node's log has the details. A sealed node makes none: unseal it. Until it is repaired: 'lockstep operator snapshot save FILE'."
+          summary: "{{ $labels.instance }} reports an overdue backup"
+          description: "A backup was due {{ $value | humanizeDuration }} ago. If all disks are lost, changes since the last backup cannot be recovered."
+          runbook: "Run 'lockstep status' to see why the last backup failed, and check the node's log for details. Unseal any sealed nodes, because they cannot create backups. Until scheduled backups work again, back up manually with 'lockstep operator snapshot save FILE'."
       - alert: LockstepNotBackedUp
         expr: count by (job) (lockstep_initialized == 1) unless count by (job) (lockstep_backup_overdue_seconds)
         for: 6h
         labels: {severity: warning}
         annotations:
-          summary: "No node of {{ $labels.job }} makes backups by schedule"
-          description: "When the nodes' disks are lost, every key is, and with the keys all that they have encrypted."
-          runbook: "Set backup.schedule and backup.to on every node (docs/operations/backups.md, Scheduled backups). If something else runs 'lockstep operator snapshot save' and is watched, take this rule out."
+          summary: "No node of {{ $labels.job }} has a backup schedule"
+          description: "Without a backup, losing all disks loses every key and all data that the keys encrypted."
+          runbook: "Set backup.schedule and backup.to on every node (docs/operations/backups.md, Scheduled backups). If a monitored external job already runs 'lockstep operator snapshot save', remove this alert rule."
   - name: lockstep-keys
     rules:
-      # What is due is asked of nodes whose view is fresh only: one that is cut off does not see that it was done.
+      # Use only up-to-date nodes: a disconnected node does not see that a task has completed.
       - alert: LockstepRotationOverdue
         expr: max by (job) (lockstep_scheduler_overdue_seconds{event="RotateKey"} and on (job, instance) lockstep_lag_seconds < 60) > 3600
         for: 10m
@@ -323,7 +340,7 @@ groups:
         annotations:
           summary: "Keys of {{ $labels.job }} are not rotated in time"
           description: "A rotation has been due for {{ $value | humanizeDuration }}."
-          runbook: "The leader's log names the key and the error. No rotation is done without a leader whose clock agrees with the voters' (LockstepClockOff) and that can audit."
+          runbook: "Find the key and the error in the leader's log. Check that the cluster has a leader, that the leader can write audit records, and that its clock is synchronized with the voters (see LockstepClockOff)."
       - alert: LockstepDestructionOverdue
         expr: max by (job, event) (lockstep_scheduler_overdue_seconds{event!="RotateKey"} and on (job, instance) lockstep_lag_seconds < 60) > 3600
         for: 10m
@@ -331,16 +348,24 @@ groups:
         annotations:
           summary: "Keys or key material of {{ $labels.job }} are not destroyed in time"
           description: "{{ $labels.event }} has been due for {{ $value | humanizeDuration }}."
-          runbook: "The leader's log names the key and the error. Nothing is destroyed without a majority of voters whose clocks say that its time has come."
+          runbook: "Find the key and the error in the leader's log. Check the voters and their clocks: nothing is destroyed until a majority of the voters agree that the scheduled time has passed."
+      - alert: LockstepApprovalsWaiting
+        expr: max by (job, kind) (lockstep_approvals_waiting and on (job, instance) lockstep_lag_seconds < 60) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Irreversible changes in {{ $labels.job }} are waiting for approval"
+          description: "There are unapproved changes of kind {{ $labels.kind }}. An unexpected one may indicate a stolen credential."
+          runbook: "Run 'lockstep approval list'. Approve or reject each request. To keep a key, run 'lockstep key cancel-deletion KEY'."
       - alert: LockstepKeyPendingDeletionInUse
-        # By key as far as keys are named; a node names none with metrics_keys: 0, and forgets them when it is restarted. Where no key is to be
-        # deleted any more, the deletion was cancelled.
+        # Alerts per key if per-key metrics exist. They are absent with metrics_keys: 0, and are reset when a node restarts.
+        # If no key is pending deletion, the deletion was cancelled.
         expr: time() - max by (job, key_id) (lockstep_key_pending_deletion_last_request_timestamp_seconds) < 3600 or on (job) sum by (job) (increase(lockstep_pending_deletion_requests_total[55m])) > 0 unless on (job) (lockstep_keys unless on (job) lockstep_keys{key_state=~"Pending.*Deletion"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ if $labels.key_id }}Key {{ $labels.key_id }}{{ else }}A key of {{ $labels.job }}{{ end }} is to be deleted and somebody needs it"
-          description: "A caller who may use the key was refused within the last hour because it is scheduled for deletion."
-          runbook: "'lockstep key last-usage KEY' and 'lockstep audit report KEY' say who; without a key here, 'lockstep audit search --error invalid_state' says which. If the key is needed: 'lockstep key cancel-deletion KEY', then enable it. After its deletion what it encrypted is lost."
+          summary: "{{ if $labels.key_id }}Key {{ $labels.key_id }}{{ else }}A key of {{ $labels.job }}{{ end }} is pending deletion but still in use"
+          description: "An authorized request was refused within the last hour because the key is scheduled for deletion."
+          runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
   - name: lockstep-certificates
     rules:
       - alert: LockstepCertificateExpiring
@@ -348,31 +373,31 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-          runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "After the certificate expires, connections with clients (api), other nodes (peer) or syslog collectors (audit) fail."
+          runbook: "Renew the certificate with the same private key, using 'lockstep cert renew' or your CA, and replace the certificate file. The node loads the new certificate within a minute. If it does not, check the node's log."
       - alert: LockstepCertificateExpiresSoon
         expr: lockstep_certificate_not_after_timestamp_seconds - time() < 14 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-          runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "After the certificate expires, connections with clients (api), other nodes (peer) or syslog collectors (audit) fail."
+          runbook: "Renew the certificate with the same private key, using 'lockstep cert renew' or your CA, and replace the certificate file. The node loads the new certificate within a minute. If it does not, check the node's log."
       - alert: LockstepCertificateExpiresNow
         expr: lockstep_certificate_not_after_timestamp_seconds - time() < 3 * 86400
         labels: {severity: critical}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-          runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "After the certificate expires, connections with clients (api), other nodes (peer) or syslog collectors (audit) fail."
+          runbook: "Immediately renew the certificate with the same private key, using 'lockstep cert renew' or your CA, and replace the certificate file. The node loads the new certificate within a minute. If it does not, check the node's log."
       - alert: LockstepKMIPClientExpiring
         expr: min by (job, account, client) (lockstep_kmip_client_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A certificate of the KMIP client {{ $labels.client }} of account {{ $labels.account }} has less than 30 days left"
-          description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+          description: "After the certificate expires, the client cannot fetch its keys, and a database that needs them does not start."
           runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
       - alert: LockstepKMIPClientExpiresNow
         expr: min by (job, account, client) (lockstep_kmip_client_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
@@ -380,7 +405,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A certificate of the KMIP client {{ $labels.client }} of account {{ $labels.account }} has less than 3 days left"
-          description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+          description: "After the certificate expires, the client cannot fetch its keys, and a database that needs them does not start."
           runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
   - name: lockstep-key-stores
     rules:
@@ -390,8 +415,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Key store {{ $labels.key_store }} fails the health checks of {{ $labels.instance }}"
-          description: "The store's keys probably neither encrypt nor decrypt at this node. Other keys are not affected."
-          runbook: "The node's log has the cause. If only some nodes fail, compare their key_store_hosts, key_store_ca_file and routes."
+          description: "The store's keys probably cannot encrypt or decrypt at this node. Other keys are not affected."
+          runbook: "Find the cause in the node's log. If only some nodes are affected, compare key_store_hosts, key_store_ca_file and the network routes across nodes."
       - alert: LockstepKeyStoreErrors
         expr: sum by (job, instance, key_store) (rate(lockstep_key_store_requests_total{outcome!~"ok|invalid_ciphertext"}[5m])) > 0.05 * sum by (job, instance, key_store) (rate(lockstep_key_store_requests_total[5m]))
         for: 10m
@@ -399,35 +424,35 @@ groups:
         annotations:
           summary: "Over 5% of the calls of {{ $labels.instance }} to key store {{ $labels.key_store }} fail"
           description: "Callers of the store's keys get errors."
-          runbook: "The label outcome of lockstep_key_store_requests_total says why, and 'lockstep audit search --error custom_key_store_failed' says for whom."
+          runbook: "Check the outcome label of lockstep_key_store_requests_total for the cause. Run 'lockstep audit search --error custom_key_store_failed' to find the affected callers."
       - alert: LockstepKeyStoreSlow
         expr: histogram_quantile(0.9, sum by (job, instance, key_store, le) (rate(lockstep_key_store_request_duration_seconds_bucket{operation!="health"}[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "A tenth of the calls of {{ $labels.instance }} to key store {{ $labels.key_store }} take over 250 ms"
-          description: "Calls fail when they take a second."
-          runbook: "Check the load of the proxy and its key manager, and the network between the node and the proxy."
+          description: "Calls time out after one second."
+          runbook: "Check the load on the proxy and its key manager. Check the network between the node and the proxy."
       - alert: LockstepKeyStoreCertificateExpiring
         expr: min by (job, key_store) (lockstep_key_store_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of the proxy of key store {{ $labels.key_store }} ends within 14 days"
-          description: "From then on the store's keys neither encrypt nor decrypt."
-          runbook: "Renew it at the proxy. If its CA changes, first add the new CA to key_store_ca_file and restart the nodes one at a time."
+          summary: "The certificate of the proxy of key store {{ $labels.key_store }} expires within 14 days"
+          description: "After the certificate expires, the store's keys cannot encrypt or decrypt."
+          runbook: "Renew the proxy's certificate. If the CA changes, first add the new CA to key_store_ca_file and restart the nodes one at a time."
       - alert: LockstepKeyStoreCredentialOld
         expr: time() - max by (job, key_store) (lockstep_key_store_credential_timestamp_seconds) > 365 * 86400
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The credential of key store {{ $labels.key_store }} is over a year old"
-          description: "It goes on working, but has had a long time to leak."
-          runbook: "Add a second credential at the proxy, give it to 'lockstep custom-key-store update', and then remove the first."
+          description: "The credential still works. Rotate it to limit the risk of a leak."
+          runbook: "Add a new credential to the proxy, and switch to it with 'lockstep custom-key-store update'. Then remove the old credential from the proxy."
   - name: lockstep-requests
-    # The objective is that 99.9 % of requests are not failed by the cluster itself, over 30 days. What callers do wrong does
-    # not count. An alert is raised when a long and a short window both use up the 0.1 % too fast, and the long one has more than a
-    # few failures: where little is asked, one is a large share.
+    # The objective is that 99.9% of requests over 30 days complete without a server error. Client errors do not count.
+    # An alert fires when both a long and a short window consume the 0.1% error budget too quickly. The long window
+    # also needs a minimum number of failures, so that one failure under low traffic does not raise an alert.
     rules:
       - record: job:lockstep_requests:rate5m
         expr: sum by (job) (rate(lockstep_requests_total[5m]))
@@ -451,24 +476,24 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} fails {{ $value | humanizePercentage }} of its requests"
-          description: "At this rate a month's errors are used up in two days."
-          runbook: "The dashboard 'Lockstep operations' says which operation and outcome; the audit trail says which error codes ('lockstep audit search --error CODE')."
+          description: "At this rate the monthly error budget is used up in two days."
+          runbook: "Open the 'Lockstep operations' dashboard to find the failing operations and their outcomes. Then check the error codes in the audit log ('lockstep audit search --error CODE')."
       - alert: LockstepErrorBudgetBurnsSlowly
         expr: job:lockstep_requests_failed:rate6h / job:lockstep_requests:rate6h > 6 * 0.001 and job:lockstep_requests_failed:rate30m / job:lockstep_requests:rate30m > 6 * 0.001 and job:lockstep_requests_failed:rate6h * 6 * 3600 > 30
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} fails {{ $value | humanizePercentage }} of its requests"
-          description: "At this rate a month's errors are used up in five days."
-          runbook: "The dashboard 'Lockstep operations' says which operation and outcome; the audit trail says which error codes ('lockstep audit search --error CODE')."
+          description: "At this rate the monthly error budget is used up in five days."
+          runbook: "Open the 'Lockstep operations' dashboard to find the failing operations and their outcomes. Then check the error codes in the audit log ('lockstep audit search --error CODE')."
       - alert: LockstepRequestsRefused
         expr: sum by (job, instance, queue) (rate(lockstep_queue_refused_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses requests: {{ $labels.queue }} is full"
-          description: "More requests come than the node takes at a time; those beyond are answered 429 or 503."
-          runbook: "Spread the load over the nodes, or raise limits.max_concurrent where processors are idle (docs/reference/limits.md, Load)."
+          description: "The node is receiving more requests than it can handle. Excess requests fail with 429 or 503."
+          runbook: "Distribute the load across the nodes, or raise limits.max_concurrent on nodes with spare CPU capacity (docs/reference/limits.md, Load)."
   - name: lockstep-key-versions
     rules:
       - alert: LockstepKeyVersionsWait
@@ -477,12 +502,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Key versions of {{ $labels.job }} wait for a site"
-          description: "Keys were rotated, but their previous versions go on encrypting until every site has the new ones."
-          runbook: "'lockstep operator site status' names the site that is away or behind. Bring it back before site_away_after has passed (docs/operations/sites.md, Rotation with sites)."
+          description: "Keys were rotated, but their previous versions are used for encryption until every site has the new ones."
+          runbook: "Run 'lockstep operator site status' to find the site that is unreachable or lagging. Bring the site back online before site_away_after elapses (docs/operations/sites.md, Rotation with sites)."
       - alert: LockstepKeyVersionUsedWithoutSite
         expr: sum by (job) (increase(lockstep_key_versions_without_site_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} encrypts with key versions that a site may lack"
-          description: "A site has been away for site_away_after. Until it has caught up, it cannot decrypt the new ciphertexts of these keys, even after a failover."
-          runbook: "'lockstep audit search --event ActivateKeyMaterial' lists the keys. Bring the site back, or save a backup and keep it away from the leading site (docs/operations/sites.md, Rotation with sites)."
+          description: "A site has been unreachable for site_away_after. Until it has caught up, it cannot decrypt the new ciphertexts of these keys, even after a failover."
+          runbook: "Run 'lockstep audit search --event ActivateKeyMaterial' to list the affected keys. Bring the site back online, or save a backup and store it outside the leader's site (docs/operations/sites.md, Rotation with sites)."

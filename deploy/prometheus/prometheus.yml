@@ -1,6 +1,6 @@
-# A Prometheus that scrapes a cluster of three nodes and evaluates the alert rules beside this file.
+# A Prometheus configuration that scrapes a three-node cluster and evaluates the alert rules in this directory.
 #
-# One job is one cluster: the rules put nodes together by the label job, and its name begins with "lockstep".
+# Use one job per cluster, because the rules group nodes by the job label. The job name must begin with "lockstep".
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -11,7 +11,7 @@ rule_files:
 scrape_configs:
   - job_name: lockstep
     # Nodes with metrics_token in their configuration serve /metrics on the API's address. For nodes with metrics_listen,
-    # name that address below and leave out scheme, tls_config and authorization.
+    # use that address below and omit scheme, tls_config and authorization.
     scheme: https
     tls_config:
       ca_file: /etc/prometheus/lockstep-ca.pem

@@ -1,9 +1,9 @@
-# With these values, a release named lockstep is deploy/kubernetes.yaml. See docs/deploy/containers.md.
+# With the defaults, a release named lockstep matches deploy/kubernetes.yaml. See docs/deploy/containers.md.
 
-# With false, the chart has no objects. A parent chart can name this value as its condition.
+# If false, the chart creates no objects. A parent chart can use this value as a dependency condition.
 enabled: true
-# The name of the objects and the nodes, by default the release's. Never change it after the installation: the new
-# pods would get new, empty volumes.
+# The base name of the objects and nodes. The default is the release name. Never change it after installation,
+# because the renamed pods would get new, empty volumes.
 fullnameOverride: ""
 
 image:
@@ -12,38 +12,39 @@ image:
   tag: ""
 imagePullSecrets: []
 
-# Three or five voters, each on a machine of its own. Read the manual before you change this for a running cluster.
+# The number of voting nodes: 3 or 5, each on a separate machine. Read docs/deploy/containers.md before you change
+# this for a running cluster.
 nodes: 3
 
-# The Secret with ca.pem and each pod's two certificates and keys. The default is NAME-certs. The chart does not make
-# it, so that the CA's key can stay outside Kubernetes.
+# The Secret that contains ca.pem and each pod's peer and API certificates and keys. The default is NAME-certs.
+# Create this Secret yourself, so that the CA's private key can stay outside Kubernetes.
 certificatesSecret: ""
-# Certificates from cert-manager, in place of that Secret.
+# Issue the certificates with cert-manager instead of using certificatesSecret.
 certManager:
-  # A private CA that serves only this cluster: {name: lockstep-ca, kind: Issuer}.
+  # A private CA dedicated to this Lockstep cluster, such as {name: lockstep-ca, kind: Issuer}.
   issuerRef: {}
-  # More names for the API, such as a load balancer's.
+  # Additional DNS names for the API certificates, such as the name of a load balancer.
   dnsNames: []
 
-# What unseals a restarted pod. Set at most one.
+# Unseal restarted pods automatically. Set provider or keySecret, but not both.
 autoUnseal:
-  # A value of the setting auto_unseal, such as aws-kms:alias/unseal.
+  # The value of the auto_unseal setting, such as aws-kms:alias/unseal.
   provider: ""
-  # A Secret with the file unseal.key.
+  # The name of a Secret that contains the file unseal.key.
   keySecret: ""
 
-# More settings of the nodes, as strings: {LOCKSTEP_BACKUP_SCHEDULE: 24h}. An empty LOCKSTEP_VAULT_LISTEN or
-# LOCKSTEP_KMIP_LISTEN turns that API off. Set those and LOCKSTEP_METRICS_LISTEN here and not in envFrom, because the
-# ports follow them.
+# Additional node settings, as environment variables with string values, such as {LOCKSTEP_BACKUP_SCHEDULE: 24h}.
+# To turn off the Vault or KMIP API, set LOCKSTEP_VAULT_LISTEN or LOCKSTEP_KMIP_LISTEN to "".
+# Do not set these two or LOCKSTEP_METRICS_LISTEN in envFrom, because the chart reads env to choose the ports.
 env: {}
-# Sources of secret settings: [{secretRef: {name: lockstep-backup}}].
+# Sources of sensitive environment variables, such as [{secretRef: {name: lockstep-backup}}].
 envFrom: []
 
 resources:
   requests: {cpu: 500m, memory: 256Mi}
   limits: {memory: 1Gi}
 
-# Kubernetes refuses to change these after the installation. An empty className means the default class.
+# Storage settings cannot be changed after installation. An empty className selects the default StorageClass.
 storage:
   # Use ReadWriteOnce if the storage has no CSI driver.
   accessMode: ReadWriteOncePod
@@ -53,40 +54,41 @@ storage:
 nodeSelector: {}
 tolerations: []
 
-# With true, the pods name no user or group, so that OpenShift can choose them.
+# If true, the pods do not set a user or group ID, so that OpenShift can assign them.
 openshift: false
 
-# The pods use the namespace's default account, unless you create one or name one that exists.
+# The pods use the namespace's default service account, unless you create one or specify an existing one.
 serviceAccount:
   create: false
   name: ""
   annotations: {}
 
-# The Service for clients. Its type is ClusterIP by default, or NodePort or LoadBalancer.
+# The Service for clients. The type can be ClusterIP (the default), NodePort or LoadBalancer.
 service:
   type: ""
   annotations: {}
 
-# The common ones go on every object except the volume claims. The label app belongs to the chart.
+# Common labels and annotations apply to every object except the volume claims. The label "app" is reserved.
 commonLabels: {}
 commonAnnotations: {}
 podLabels: {}
 podAnnotations: {}
 
-# More volumes and their mounts, written as in a pod.
+# Additional volumes and volume mounts, in the same format as in a pod spec.
 extraVolumes: []
 extraVolumeMounts: []
 
-# For the Prometheus Operator. The pods then serve metrics on port 9200, without TLS or a token.
+# Create a ServiceMonitor for the Prometheus Operator. The pods then serve metrics on port 9200, without TLS or
+# authentication.
 serviceMonitor:
   enabled: false
   # The labels by which your Prometheus selects its ServiceMonitors.
   labels: {}
 
-# Closes the nodes' own port to other pods. The lists are written like 'from' in a NetworkPolicy.
+# Block other pods from the peer port (8300). Both lists use the format of 'from' in a NetworkPolicy.
 networkPolicy:
   enabled: false
-  # Who may reach the APIs. An empty list means everybody.
+  # The sources that can connect to the APIs. An empty list allows all sources.
   clientsFrom: []
-  # Who may read the metrics. This is required if they have a port.
+  # The sources that can read the metrics. Required if the metrics port is enabled.
   metricsFrom: []

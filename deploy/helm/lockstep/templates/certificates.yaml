@@ -18,11 +18,11 @@ spec:
   secretName: {{ $node }}-{{ $use }}
   issuerRef: {{ toJson $.Values.certManager.issuerRef }}
   commonName: {{ $node }}
-  # The renewal comes well before the last 30 days, in which the alert rules warn.
+  # Renew well before the alert rules warn, which is 30 days before expiry.
   duration: 2160h
   renewBefore: 1080h
   {{- if eq $use "peer" }}
-  # The cluster knows a member by this key, and would refuse one whose key had changed while it was down.
+  # The cluster identifies a node by this key, and rejects a node whose key changed while it was down.
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Never}
   usages: [digital signature, server auth, client auth]
   uris: ["lockstep://node/{{ $node }}"]

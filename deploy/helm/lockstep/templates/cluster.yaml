@@ -30,7 +30,7 @@ spec:
     - {name: metrics, port: {{ . }}}
     {{- end }}
 ---
-# For clients: https://{{ $name }}:8200, the nodes that can serve.
+# For clients: https://{{ $name }}:8200 routes to the nodes that are ready.
 apiVersion: v1
 kind: Service
 metadata: {{ include "lockstep.metadata" (dict "root" . "name" $name "annotations" (.Values.service).annotations) }}
@@ -42,14 +42,14 @@ spec:
   ports:
     - {name: api, port: 8200}
     {{- if $vault }}
-    # The target is a name, so that a pod which was started without this port gets no requests.
+    # The target port is named, so that a pod started without this port receives no requests on it.
     - {name: vault, port: 8400, targetPort: vault}
     {{- end }}
     {{- if $kmip }}
     - {name: kmip, port: 5696, targetPort: kmip}
     {{- end }}
 ---
-# One node at a time may be taken away.
+# Only one pod can be evicted at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{ include "lockstep.metadata" (dict "root" . "name" $name) }}
@@ -64,12 +64,12 @@ metadata: {{ include "lockstep.metadata" (dict "root" . "name" $name) }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.nodes }}
-  # The cluster forms when all nodes are there; none waits for another to be ready.
+  # Start the pods together, because the cluster forms only when all nodes are running.
   podManagementPolicy: Parallel
-  # With Parallel, a rolling update would take a second pod while another is down or sealed, and with it the majority.
+  # With Parallel, a rolling update could stop a pod while another is down or sealed, and lose the quorum.
   updateStrategy:
     type: OnDelete
-    rollingUpdate: null # removes the default from a StatefulSet that exists already
+    rollingUpdate: null # removes the default from an existing StatefulSet
   selector:
     matchLabels: {{ $labels }}
   template:
@@ -80,7 +80,7 @@ spec:
       serviceAccountName: {{ quote . }}
       {{- end }}
       automountServiceAccountToken: false
-      enableServiceLinks: false # they would be variables called LOCKSTEP_*
+      enableServiceLinks: false # service links would add variables named LOCKSTEP_*
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -89,7 +89,7 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         {{- end }}
-        fsGroupChangePolicy: OnRootMismatch # The default opens the node's files to the group at each start.
+        fsGroupChangePolicy: OnRootMismatch # The default gives the group access to the node's files at each start.
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
@@ -146,7 +146,7 @@ spec:
             {{- with $metrics }}
             - {name: metrics, containerPort: {{ . }}}
             {{- end }}
-          # Ready is who can serve. A sealed node is alive: nothing but an operator can help it, and a restart least of all.
+          # A pod is ready when it can serve. A sealed pod stays live, because a restart would not unseal it.
           readinessProbe:
             httpGet: {path: /v1/sys/health, port: api, scheme: HTTPS}
             periodSeconds: 2

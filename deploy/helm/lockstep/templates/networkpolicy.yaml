@@ -7,7 +7,7 @@ metadata: {{ include "lockstep.metadata" (dict "root" . "name" $name) }}
 spec:
   podSelector:
     matchLabels: {{ include "lockstep.selector" . }}
-  # Outgoing connections stay open, because the chart does not know the buckets, issuers and key stores.
+  # Egress is not restricted, because the chart does not know the buckets, issuers and key stores.
   policyTypes: [Ingress]
   ingress:
     # Commands inside a pod also call the API of its peers.
@@ -30,6 +30,6 @@ spec:
     - ports: [{port: {{ $metrics }}}]
       from: {{ toJson .Values.networkPolicy.metricsFrom }}
     {{- else if $metrics }}
-    {{- fail "The NetworkPolicy would keep Prometheus from the metrics. Name it in networkPolicy.metricsFrom." }}
+    {{- fail "The NetworkPolicy would block Prometheus from reading the metrics. Add Prometheus to networkPolicy.metricsFrom." }}
     {{- end }}
 {{- end }}
