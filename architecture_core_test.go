@@ -238,8 +238,8 @@ func TestSecurityPageNamesWhatExists(t *testing.T) {
 		}
 	}
 	promises := securityTable(t, "| promise | enforced by |")
-	if len(promises) != 8 || slices.ContainsFunc(promises, func(names []string) bool { return names == nil }) {
-		t.Errorf("each of the eight promises needs a function: %q", promises)
+	if len(promises) != 9 || slices.ContainsFunc(promises, func(names []string) bool { return names == nil }) {
+		t.Errorf("each of the nine promises needs a function: %q", promises)
 	}
 	for _, name := range slices.Concat(promises...) {
 		dir, _, _ := strings.Cut(name, ".")

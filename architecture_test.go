@@ -84,6 +84,8 @@ var rules = []rule{
 var exceptions = map[string][]string{
 	// These commands read the files of backups and of stopped nodes.
 	"cmd/lockstep/internal/backupcmd": {"server/backup/...", "server/offline", "storage", "fsm/level"},
+	// This one copies objects as a client of two KMIP servers.
+	"cmd/lockstep/internal/kmipcmd": {"api/kmip/ttlv"},
 	// These check the names of providers and the keys of holders before they ask for shares.
 	"cmd/lockstep/internal/operatorcmd": {"seal/provider", "seal/recipient"},
 }
@@ -118,7 +120,7 @@ var privileges = []privilege{
 		"read or write a record of key material",
 		[]string{"service/catalog.Material"},
 		[]string{"service/catalog/codec.go", "service/catalog/kinds.go", "service/catalog/session.go",
-			"service/keys/import.go",
+			"service/catalog/effects.go", "service/keys/import.go",
 			"service/keys/moved.go", "service/keys/keys.go:writeMaterial", "service/merge/materials.go"},
 	},
 	{
@@ -142,16 +144,16 @@ var privileges = []privilege{
 		"address the record of a secret's value",
 		[]string{"service/catalog/recordid.IDs.SecretValue"},
 		[]string{"service/catalog/secrets.go", "service/secrets/values.go", "service/secrets/versions.go",
-			"service/merge/secrets.go"},
+			"service/merge/secrets.go", "service/catalog/effects.go"},
 	},
 	{
 		"make a request that is not authorized",
 		[]string{"service/gate.Gate.Background", "service/gate.Gate.BackgroundIn",
 			"service/gate.Request.BackgroundForCaller", "service/gate.Request.Aside"},
 		[]string{"service/gate/arrival.go", "service/gate/background.go", "service/iam/recovery.go",
-			"service/iam/revocations.go", "service/iam/usage.go", "service/keys/arrival.go",
+			"service/iam/sweep.go", "service/iam/usage.go", "service/keys/arrival.go",
 			"service/keys/schedule", "service/keys/usage.go", "service/merge/merge.go", "service/objects/fetches.go",
-			"service/merge/review.go",
+			"service/merge/review.go", "service/approval/requests.go:Sweep", "service/gate/approval.go:UseApproval",
 			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go"},
 	},
 	{
@@ -160,7 +162,9 @@ var privileges = []privilege{
 		[]string{"service/catalog", "service/gate", "service/service.go", "service/keys/schedule/schedule.go",
 			"service/keys/usage.go", "service/operator/rekey.go", "service/operator/reseal.go", "server/accounts.go",
 			"server/arrival.go", "server/keystores.go", "server/metrics.go", "server/parts.go", "server/sponsor.go",
-			"server/watch.go", "server/anchor/anchor.go", "server/backup/backup.go", "server/backup/staged.go"},
+			"server/kmip.go:knowsKMIPClient",
+			"server/watch.go", "server/anchor/anchor.go", "server/backup/backup.go", "server/backup/staged.go",
+			"server/limits.go"},
 	},
 	{
 		"delete a record of any kind",
@@ -168,7 +172,12 @@ var privileges = []privilege{
 		[]string{"fsm/command.go", "service/catalog/view.go:Delete", "service/gate/change.go:Delete",
 			"service/gate/change.go:Destroy", "server/ceremonies/init.go:firstTransaction",
 			"server/backup/backup.go:dropStagedParts", "server/backup/previous.go:liftFence",
-			"fsm/ancestors.go:DropAncestors"},
+			"fsm/ancestors.go:DropAncestors", "service/catalog/approvals.go:PutApprovers"},
+	},
+	{
+		"change the approvers, or apply a setting without their approval",
+		[]string{"service/catalog.View.PutApprovers", "service/gate.Change.MergedWithShares"},
+		[]string{"service/approval/config.go:configure", "service/merge"},
 	},
 	{
 		"delete the record of key material or of a secret's value",
@@ -216,13 +225,14 @@ var outsideCore = map[string][]string{
 	"they define and check messages, on which the core decides": {
 		"kms", "kms/ceremony", "kms/redact", "service/validate", "service/paging", "server/kmserr"},
 	"they only delay or refuse work": {
-		"auth/limit", "service/fairqueue", "internal/connlimit", "server/disk", "server/memory"},
+		"auth/limit", "service/fairqueue", "internal/connlimit", "internal/limits", "server/disk", "server/memory"},
 	"they carry or search audit records that are already chained, so verification detects damage": {
 		"audit/index", "audit/seekgzip", "audit/sink"},
 	"it holds only encrypted backups, which the core verifies and selects for deletion": {"server/backup/store"},
 	"they read settings and text, which the core validates": {
-		"server/settings", "internal/awsenv", "internal/text", "internal/jsoncheck", "internal/sitename"},
-	"they only report or advise": {
+		"server/settings", "internal/awsenv", "internal/text", "internal/jsoncheck", "internal/sitename",
+		"internal/envfile"},
+	"they only report or advise": {"service/usage",
 		"server/logs", "server/metrics", "auth/vocabulary", "internal/nonblock", "internal/trace", "internal/version"},
 	"they are generic loops and timers": {"internal/listing", "internal/parallel", "internal/tick"},
 }

@@ -1,13 +1,13 @@
-# Three nodes on one machine: mutual TLS between them, TLS on the API, one volume a node.
-# The steps of docs/deploy/containers.md make the certificates and the variables this file asks for. It keeps to
-# what both docker-compose 1.29 and Compose v2 read.
+# Runs three nodes on one machine, with mutual TLS between them, TLS on the API, and separate volumes for each node.
+# Follow docs/deploy/containers.md to create the certificates and set the required variables.
+# This file works with both docker-compose 1.29 and Compose v2.
 x-node: &node
   build: .
   image: lockstep:local
-  # The keys in ./certs are readable for your group only; the process gets that group and no user of yours.
+  # The containers run with your group ID, but not your user ID, so that they can read the private keys in ./certs.
   user: "65532:${LOCKSTEP_GID:?export LOCKSTEP_GID=$$(id -g)}"
   restart: unless-stopped
-  stop_grace_period: 30s # the node serves on for stop_delay, then closes in order
+  stop_grace_period: 30s # allows time for stop_delay and a graceful shutdown
   ulimits:
     core: 0
   cap_drop: [ALL]
@@ -25,6 +25,7 @@ x-environment: &environment
   LOCKSTEP_PEER_TLS_CA_FILE: /certs/ca.pem
   LOCKSTEP_API_TLS_CA_FILE: /certs/ca.pem
   LOCKSTEP_INIT_TOKEN: ${LOCKSTEP_INIT_TOKEN:?export LOCKSTEP_INIT_TOKEN with 16 or more characters}
+  LOCKSTEP_METRICS_TOKEN: # from your environment; without it the API serves no metrics
   # for the health check, which is a client of the node's own API
   LOCKSTEP_ADDR: https://127.0.0.1:8200
   LOCKSTEP_CACERT: /certs/ca.pem

@@ -56,3 +56,30 @@ func TestSourcesNamePagesThatExist(t *testing.T) {
 		t.Fatalf("%d addresses were found: %v", found, err)
 	}
 }
+
+// TestReadmeQuotesThePerformancePage compares each headline figure with the table row that reports it.
+func TestReadmeQuotesThePerformancePage(t *testing.T) {
+	find := func(name, pattern string) string {
+		page, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		match := regexp.MustCompile(pattern).FindStringSubmatch(strings.Join(strings.Fields(string(page)), " "))
+		if match == nil {
+			t.Fatalf("%s has nothing that matches %s", name, pattern)
+		}
+		return match[1]
+	}
+	for headline, source := range map[string]string{
+		`\*\*([\d,]+)\*\* encryptions per second`: `\*\*Fleet\*\* \|(?:[^|]+\|){3} \*\*([\d,]+)\*\*`,
+		`for ([\d,]+) sessions`:                   `Its ([\d,]+) sessions`,
+		`\*\*none of ([\d,]+)\*\*`:                `\| None of ([\d,]+) requests`,
+		`took \*\*([\d.]+ s)\*\*`:                 `\| Restore [^|]*\| ([\d.]+ s)`,
+		`Restoring ([\w, ]+) keys`:                `\| Restore ([\w, ]+) keys`,
+	} {
+		got := find("README.md", headline)
+		if want := find("docs/design/performance.md", source); got != want {
+			t.Errorf("README.md says %s where docs/design/performance.md says %s", got, want)
+		}
+	}
+}
