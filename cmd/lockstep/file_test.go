@@ -133,7 +133,7 @@ func TestDamagedFileLeavesNothing(t *testing.T) {
 		"empty":             {"", "", "is empty"},
 		"not encrypted":     {"hello", "", "not an age file"},
 		"for age's own key": {foreign.String(), "", "X25519, not under a Lockstep key: decrypt it with age"},
-		"not that key":      {sealed, "--key alias/other", "the file names the key arn:"},
+		"not that key":      {sealed, "--key alias/other", "the file header specifies key arn:"},
 		"not that context":  {sealed, "--context db=test", "not encrypted with the context db=test"},
 	} {
 		for _, out := range []string{"new", "there"} {

@@ -108,9 +108,9 @@ func errUnknownAccessor(r *gate.Request, accessor string) error {
 	if list.Has(accessor) {
 		return errNoToken()
 	}
-	return kms.Errorf(kms.CodeValidation, "cannot tell whether this accessor belongs to a valid token: tokens are "+
-		"stored only if their role has --token-ttl. Send the token itself, or use auth/token/revoke-accessor to "+
-		"revoke it")
+	return kms.Errorf(kms.CodeValidation, "cannot tell whether this accessor belongs to a valid token: login "+
+		"tokens are stored only if their role has --token-ttl. Send the token itself, or use "+
+		"auth/token/revoke-accessor to revoke it")
 }
 
 // findValidToken is findToken for a token that would be accepted now. It takes none of the token's uses.

@@ -321,8 +321,8 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	}
 	if leaseEnd := r.ValidUntil(); leaseEnd != 0 {
 		if end = min(end, leaseEnd); end <= now {
-			return nil, kms.Errorf(kms.CodeNoLease, "No session was issued, because it would outlast the lease "+
-				"(time-limited permission to serve) of a node that was cut off.").
+			return nil, kms.Errorf(kms.CodeNoLease, "Cannot issue a session, because the lease of a disconnected "+
+				"node has expired. Sessions from that node are valid only during its lease.").
 				RetryIn(time.Second)
 		}
 		if r.View.Taken(level.Sites) {

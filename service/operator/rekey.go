@@ -477,13 +477,13 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 		}
 	}
 	if len(refusing) > 0 {
-		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, and would be sealed by the rekey. "+
+		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, so the rekey would seal it. "+
 			"Nothing was changed. Check that node's log or seal the node, then submit the shares again.",
 			strings.Join(refusing, ", "))
 	}
 	if taken <= len(given.unreachable) {
-		return nil, kms.Errorf(kms.CodeUnavailable, "%s could not be reached, and would be sealed by the rekey, "+
-			"leaving no majority of unsealed nodes. Nothing was changed. Make sure that this node can reach the "+
+		return nil, kms.Errorf(kms.CodeUnavailable, "%s could not be reached. A rekey seals unreachable nodes, so "+
+			"too few nodes would remain unsealed. Nothing was changed. Make sure that this node can reach the "+
 			"others, remove any permanently lost nodes, then submit the shares again.",
 			strings.Join(given.unreachable, ", "))
 	}

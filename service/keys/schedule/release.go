@@ -89,9 +89,9 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 		return nil, 0, err
 	}
 	if a := answer.(*ceremony.ReleaseAnswer); !a.Released {
-		return nil, 0, kms.Errorf(kms.CodeConflict, "Nothing was released, because keys whose deletion date has "+
-			"passed (%d) would be destroyed. To review and confirm them, run 'lockstep operator snapshot release' "+
-			"with an up-to-date CLI.", a.Passed)
+		return nil, 0, kms.Errorf(kms.CodeConflict, "Releasing the deletion hold would immediately destroy keys "+
+			"whose deletion date has passed (%d). Nothing was changed. To review and confirm these deletions, run "+
+			"'lockstep operator snapshot release' with an up-to-date CLI.", a.Passed)
 	}
 	return &kms.Empty{}, index, nil
 }

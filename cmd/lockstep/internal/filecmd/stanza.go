@@ -206,7 +206,7 @@ func explainRefusal(k wrappedKey, err error) error {
 	case kms.CodeInvalidCiphertext:
 		return fmt.Errorf("the key cannot decrypt the file; the file's header may have been changed: %w", err)
 	case kms.CodeIncorrectKey:
-		return fmt.Errorf("the file names the key %s: %w", k.arn, err)
+		return fmt.Errorf("the file header specifies key %s: %w", k.arn, err)
 	}
 	if strings.Contains(k.arn, ":key/mrk-") && !cli.IsTransient(err) && kms.CodeOf(err) != kms.CodeUnauthenticated {
 		return fmt.Errorf("%w; --key can name a replica of the key in another region", err)
