@@ -12,6 +12,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -92,7 +93,8 @@ func (c *crowd) write(conn *net.TCPConn, m message) *net.TCPConn {
 	c.mu.Lock()
 	c.requests++
 	c.mu.Unlock()
-	_, _ = io.WriteString(conn, m.bytes)
+	// WriteString would copy the whole message for each sender, and stall the neighbor, who shares this process.
+	_, _ = io.CopyN(conn, strings.NewReader(m.bytes), int64(len(m.bytes)))
 	return conn
 }
 
