@@ -32,7 +32,7 @@ const (
 
 var (
 	errNoRoom         = errors.New("there is not enough disk space; removing old files may free some")
-	errContentDiffers = errors.New("it differs from the original file")
+	errContentDiffers = errors.New("the compressed copy differs from the original file")
 )
 
 // compress compresses the rotated files, oldest first. The newest rotated file stays uncompressed for two reasons. A

@@ -69,11 +69,11 @@ func appendBool(dst []byte, b bool) []byte {
 func stringSize(n int) int { return headSize(uint64(n)) + n }
 
 var (
-	errTruncated     = errors.New("it ends in the middle of a value")
-	errWrongType     = errors.New("a value is not of the type that belongs there")
+	errTruncated     = errors.New("the data ends in the middle of a value")
+	errWrongType     = errors.New("a value has the wrong type")
 	errNotShortest   = errors.New("a number is not in its shortest form")
-	errBounds        = errors.New("a value is out of its bounds")
-	errTrailingBytes = errors.New("bytes follow the last value")
+	errBounds        = errors.New("a value is out of range")
+	errTrailingBytes = errors.New("there is unexpected data after the last encoded value")
 )
 
 // reader decodes the CBOR subset. The first error is sticky, and every later read returns zero values. A caller must

@@ -70,10 +70,10 @@ func (w *Write) check() error {
 		return fmt.Errorf("a tombstone has at most one owner")
 	}
 	if w.Delete && w.Kind == KindLevel {
-		return fmt.Errorf("a level that was taken is not given back")
+		return fmt.Errorf("a finalized cluster level cannot be deleted")
 	}
 	if w.Delete && w.Kind == KindOldestTerm {
-		return fmt.Errorf("a keyring term that has retired does not come back")
+		return fmt.Errorf("the record of retired internal encryption keys cannot be deleted")
 	}
 	return checkRecord(w.Kind, w.ID, w.Revision, w.Term, w.Body, w.Scopes)
 }

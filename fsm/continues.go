@@ -11,7 +11,8 @@ func (v *View) Continues(old *View) error {
 		return nil
 	}
 	if v.t.epoch < old.t.epoch || v.t.index < old.t.index {
-		return fmt.Errorf("its last command is %d.%d, not %d.%d", v.t.epoch, v.t.index, old.t.epoch, old.t.index)
+		return fmt.Errorf("the new state ends at log position %d.%d (epoch.index), but the current state has "+
+			"reached %d.%d", v.t.epoch, v.t.index, old.t.epoch, old.t.index)
 	}
 	for kind := range old.t.records {
 		var missing ID
@@ -40,7 +41,8 @@ func (v *View) Continues(old *View) error {
 			return true
 		})
 		if lost > 0 {
-			return fmt.Errorf("it lacks records of kind %v: %d, one of them %s", Kind(kind), lost, missing)
+			return fmt.Errorf("the new state lacks records of kind %v (%d missing, "+
+				"including %s)", Kind(kind), lost, missing)
 		}
 	}
 	return nil

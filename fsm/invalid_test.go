@@ -22,9 +22,9 @@ func TestInvalidTransactionsAreNotDecoded(t *testing.T) {
 		data []byte
 		want string
 	}{
-		{"oldest term deleted", encode(drop(oldest(OldestTermID, 0, 0, 0, 2))), "does not come back"},
+		{"oldest term deleted", encode(drop(oldest(OldestTermID, 0, 0, 0, 2))), "cannot be deleted"},
 		{"oldest term truncated", encode(oldest(OldestTermID, 2)), "4 bytes"},
-		{"second oldest term", encode(oldest("other", 0, 0, 0, 2)), "a record of its own"},
+		{"second oldest term", encode(oldest("other", 0, 0, 0, 2)), "its reserved ID"},
 		{"above every limit", make([]byte, MaxValueCommand), ErrTooLarge.Error()},
 		{"large without a secret", encode(large...), ErrTooLarge.Error()},
 	} {

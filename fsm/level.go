@@ -32,10 +32,11 @@ func (t *Txn) TakesLevel() bool {
 // checkLevel refuses a level that this release does not know.
 func checkLevel(id ID) error {
 	if len(id) != 4 || levelOf(id) <= FirstLevel {
-		return fmt.Errorf("the id of a level is its number, of 4 bytes and above %d", FirstLevel)
+		return fmt.Errorf("the ID of a cluster level record must be a 4-byte number greater than %d", FirstLevel)
 	}
 	if n := levelOf(id); n > NewestLevel {
-		return fmt.Errorf("the cluster has taken level %d, this release knows levels up to %d: install the release that ran here before, or a later one", n, NewestLevel)
+		return fmt.Errorf("the cluster's data format was upgraded to level %d, but this release only "+
+			"knows levels up to %d: install the release that ran here before, or a later one", n, NewestLevel)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func TestLevelRisesAndNeverFalls(t *testing.T) {
 	gone.Delete = true
 	x := txn(2, gone)
 	x.Based = n.now
-	if _, err := EncodeBatch(n.now, []Txn{x}); err == nil || !strings.Contains(err.Error(), "not given back") {
+	if _, err := EncodeBatch(n.now, []Txn{x}); err == nil || !strings.Contains(err.Error(), "cannot be deleted") {
 		t.Fatalf("a level may be deleted: %v", err)
 	}
 	n.commit(Applied, txn(3, levelWrite(NewestLevel, 2))) // Taking the level again changes nothing.

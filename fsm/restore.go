@@ -318,7 +318,8 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	case [32]byte(hash.Sum(nil)) != w.Hash:
 		return nil, errors.New("the staged state is another one")
 	case w.Epoch <= s.epoch || w.Epoch <= n.epoch:
-		return nil, errors.New("its epoch is not above both states'")
+		return nil, errors.New("the restore's epoch (generation number) must be greater than both the cluster's " +
+			"epoch and the backup's epoch")
 	case n.level > s.level:
 		return nil, fmt.Errorf("the staged state has level %d, and the cluster has not taken it", n.level)
 	}

@@ -163,7 +163,7 @@ func readHead(r io.Reader) error {
 		return fmt.Errorf("%w: head: %w", ErrSnapshot, err)
 	}
 	if !bytes.HasPrefix(head, []byte(snapshotMagic)) {
-		return fmt.Errorf("%w: it does not begin as one", ErrSnapshot)
+		return fmt.Errorf("%w: the snapshot header is missing", ErrSnapshot)
 	}
 	if v := binary.BigEndian.Uint16(head[len(snapshotMagic):]); v != snapshotVersion {
 		return fmt.Errorf("%w: version %d, this release knows %d", ErrSnapshot, v, snapshotVersion)
@@ -206,7 +206,7 @@ func (rs *restorer) read(r io.Reader) error {
 		spare = s
 	}
 	if n, err := io.ReadFull(r, make([]byte, 1)); n != 0 || err != io.EOF {
-		return fmt.Errorf("%w: it does not end where it should", ErrSnapshot)
+		return fmt.Errorf("%w: the data does not end after the last section", ErrSnapshot)
 	}
 	if err := rs.finish(); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
@@ -220,7 +220,7 @@ func (rs *restorer) addSection(s *section) error {
 		return s.err
 	}
 	if s.kind() < rs.lastType || (s.kind() == sectionMeta) != (rs.lastType == 0) {
-		return errors.New("it is not where it belongs")
+		return errors.New("the section is out of order")
 	}
 	rs.lastType = s.kind()
 	switch r := s.payload(); s.kind() {
@@ -316,7 +316,7 @@ func (rs *restorer) addMemo(m *decodedMemo) error {
 		return errBounds
 	}
 	if m.id == (TxnID{}) || m.stamp < rs.lastMemoStamp[queueIndex(m.long)] {
-		return errors.New("remembered transactions are out of order")
+		return errors.New("the snapshot's list of recent transactions is out of order")
 	}
 	rs.lastMemoStamp[queueIndex(m.long)] = m.stamp
 	rs.memoCount--
@@ -360,10 +360,10 @@ func (rs *restorer) indexMemos() bool {
 // finish checks the computed counts and digest against the values stored in the snapshot.
 func (rs *restorer) finish() error {
 	if rs.recordCount != 0 || rs.scopeCount != 0 || rs.memoCount != 0 || len(rs.scopeSizes) != 0 {
-		return errors.New("tables are not as long as it says")
+		return errors.New("the number of entries does not match the counts stored in the snapshot")
 	}
 	if !rs.indexMemos() || !allDistinct(rs.skippedMemos) {
-		return errors.New("a transaction is remembered twice")
+		return errors.New("the snapshot lists the same transaction twice")
 	}
 	total := rs.sum
 	total.add([32]byte(rs.skippedSum.append(nil)))

@@ -20,7 +20,8 @@ func OldestTerm(term uint32) []byte { return binary.BigEndian.AppendUint32(nil, 
 
 func checkOldestTerm(id ID, body []byte) error {
 	if id != OldestTermID || len(body) != 4 {
-		return fmt.Errorf("the oldest keyring term is a number of 4 bytes, in a record of its own")
+		return fmt.Errorf("the record of the oldest internal encryption key must have its reserved ID and contain a " +
+			"4-byte number")
 	}
 	return nil
 }

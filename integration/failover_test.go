@@ -152,7 +152,7 @@ func TestTwoFailoversWithoutSites(t *testing.T) {
 	o.awaitReason("quarantined", o.lost...)
 	// A sole voter elects itself after its start. If that happens during the rejoin, it asks for a second run.
 	said, err := o.run("lockstep operator rejoin --yes", o.c.Shares[:3])
-	if err != nil && !strings.Contains(said, "not the one that was read") {
+	if err != nil && !strings.Contains(said, "changed since the rejoin") {
 		t.Fatal(said)
 	}
 	o.follow("When the nodes return", 3)

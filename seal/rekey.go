@@ -185,7 +185,8 @@ func (b *Barrier) Follow(c Config) error {
 	}
 	if c.verify(b.current.rootKey) != nil {
 		if b.next == nil || c.verify(b.next.rootKey) != nil {
-			return kms.Errorf(kms.CodeShareSuperseded, "A newer set of key shares has replaced the one that unsealed this node; unseal it with shares of that set.")
+			return kms.Errorf(kms.CodeShareSuperseded, "A newer set of key shares has replaced the set that unsealed "+
+				"this node. Unseal the node with the new shares.")
 		}
 		b.switchKeys(b.next)
 		b.next = nil

@@ -117,7 +117,7 @@ func (n *node) offerCertificate(ctx context.Context, cert tls.Certificate, other
 		}
 		if wait > 0 {
 			time.AfterFunc(wait, n.watch.wake)
-			return errors.New("the other nodes are being told of the new key")
+			return errors.New("waiting for the other nodes to learn the certificate's new key")
 		}
 	}
 	for _, name := range others {

@@ -81,7 +81,7 @@ func (u autoUnsealNode) Open(ctx context.Context, c seal.Config, epoch uint64, b
 		}
 		if now, nowIn, known := u.SealConfig(); !known || now.MAC != c.MAC || nowIn != epoch {
 			return kms.Errorf(kms.CodeConflict,
-				"The cluster's keys or its state were replaced during the call to the provider.")
+				"The cluster's keys or data were replaced while this node was waiting for the auto-unseal provider.")
 		}
 		return nil
 	})

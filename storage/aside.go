@@ -42,7 +42,7 @@ func (d *Dir) AsidePath(id string) string { return filepath.Join(d.path, asidePr
 // SetAside durably decides that the next Open sets the present state aside. The note must be JSON of at most 2 KiB.
 func (d *Dir) SetAside(note []byte) error {
 	if len(note) > maxNodeFileSize/2 {
-		return errors.New("the note of a state that is set aside is too long")
+		return errors.New("the metadata for the node's saved data is too long")
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

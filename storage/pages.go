@@ -60,7 +60,7 @@ func readMeta(r io.ReaderAt, at int64) (m boltMeta, err error) {
 		return m, errors.New("its checksum does not match")
 	}
 	if m.pageSize < minPageSize || m.pageSize > maxPageSize || m.pageSize&(m.pageSize-1) != 0 {
-		return m, fmt.Errorf("it names pages of %d bytes", m.pageSize)
+		return m, fmt.Errorf("it specifies an invalid page size of %d bytes", m.pageSize)
 	}
 	return m, nil
 }
@@ -95,7 +95,7 @@ func newestMeta(r io.ReaderAt) (boltMeta, error) {
 	}
 	for size := int64(minPageSize); firstErr != nil && secondErr != nil && size <= maxPageSize; size *= 2 {
 		if second, secondErr = readMeta(r, size); secondErr == nil && second.pageSize != size {
-			secondErr = fmt.Errorf("it names pages of %d bytes", second.pageSize)
+			secondErr = fmt.Errorf("it specifies an unexpected page size of %d bytes", second.pageSize)
 		}
 	}
 	switch {

@@ -285,7 +285,7 @@ func (ca *CA) Renew(old *x509.Certificate, v Validity) (*x509.Certificate, error
 	}
 	if old.IsCA {
 		if key, ok := ca.key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !key.Equal(old.PublicKey) {
-			return nil, errors.New("it is the certificate of another CA, which must renew it with its own key")
+			return nil, errors.New("it is the certificate of another CA, and can be renewed only with that CA's key")
 		}
 		parent, life = template, caLife
 		template.IsCA, template.MaxPathLen, template.MaxPathLenZero, template.SubjectKeyId = true, old.MaxPathLen, old.MaxPathLenZero, old.SubjectKeyId

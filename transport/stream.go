@@ -47,7 +47,7 @@ func (t *Transport) register(s *stream) error {
 		return err
 	}
 	if s.reconnects != t.reconnects.Load() {
-		return errors.New("this node's hello has changed meanwhile")
+		return errors.New("this node's handshake details changed while the connection was being set up")
 	}
 	t.streams[s] = struct{}{}
 	return nil
@@ -97,7 +97,7 @@ func (t *Transport) localHello() Hello {
 
 // errClosedBeforeTLS is the error for a connection that was closed before TLS began. The TCP health checks of
 // Kubernetes and of load balancers make such connections.
-var errClosedBeforeTLS = errors.New("the connection was closed before it said anything")
+var errClosedBeforeTLS = errors.New("the connection was closed before the TLS handshake began")
 
 // hungUp reports whether err says that the other side closed or reset the connection.
 func hungUp(err error) bool {
@@ -225,7 +225,8 @@ func (t *Transport) newStream(raw net.Conn, conn *tls.Conn, dialed bool) (s *str
 	state := conn.ConnectionState()
 	channel := Channel(state.NegotiatedProtocol)
 	if !slices.Contains(channels, string(channel)) {
-		return nil, "", fmt.Errorf("the peer speaks no protocol of the peer port (ALPN %q)", sanitize([]byte(channel)))
+		return nil, "", fmt.Errorf("the peer did not negotiate a Lockstep node-to-node "+
+			"protocol (ALPN %q)", sanitize([]byte(channel)))
 	}
 	leaf := state.PeerCertificates[0]
 	if certName, err = nodeName(leaf); err != nil {

@@ -154,7 +154,8 @@ func (c Change) expect(r *names.Resolver, result *Result, one right, q *kms.Simu
 
 func (c Change) errStillMay(one right, source string) error {
 	return kms.Errorf(kms.CodeInvalidState,
-		"%s may still %s, because of the %s. Remove the permission there too.", c.Name, one.word, source)
+		"%s may still %s, because of the %s. Remove the permission from that policy "+
+			"or grant too.", c.Name, one.word, source)
 }
 
 // checkMissingSlash keeps a removal from passing for that of the folder with the same name.

@@ -95,8 +95,9 @@ func Secrets(r *names.Resolver, name string) (*Target, error) {
 	odd := func(part string) bool { return strings.Trim(part, ".") == "" || strings.ContainsAny(part, "*?") }
 	if !strings.Contains(name, "/") || slices.ContainsFunc(parts, odd) || kms.IsReservedMount(parts[0]) ||
 		len(name) > 512 || strings.HasPrefix(name, "arn:") {
-		return nil, kms.Errorf(kms.CodeValidation, "%.60q is not the name of a secret, such as kv/shop/db, or of a "+
-			"folder, such as kv/shop/. A name begins with its mount and has no wildcard.", name)
+		return nil, kms.Errorf(kms.CodeValidation, "%.60q is not the name of a secret or folder. Use a name such as "+
+			"kv/shop/db for a secret, or kv/shop/ for a folder. The name must begin with the mount path and "+
+			"contain no wildcards.", name)
 	}
 	partition, account, err := r.Home()
 	if err != nil {

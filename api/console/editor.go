@@ -140,7 +140,8 @@ func savePolicy(v *visit) error {
 		if err == nil && digest(now) != v.Field("was") && now != v.Text("document") {
 			v.form.Set("was", digest(now))
 			v.Data["Other"] = now
-			return kms.Errorf(kms.CodeInvalidState, "Nothing was saved: this would replace a document that you have not seen. It is shown below. Save again to replace it.")
+			return kms.Errorf(kms.CodeInvalidState, "Nothing was saved: this would replace a document that you have "+
+				"not seen. The stored document is shown below. To replace it with your text, save again.")
 		}
 	}
 	// Keep the simulation's inputs in the URL, so that the user sees the effect of the change.

@@ -54,7 +54,7 @@ func trialRequests(v *visit, algorithm, typed string) (map[*kms.Operation]any, e
 	made, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(v.Field("made")), ""))
 	if err != nil {
 		return nil, kms.Errorf(kms.CodeValidation,
-			"The second field is not valid base64. Paste the complete value again, or clear the field.")
+			"The ciphertext, signature or MAC is not valid base64. Paste the complete value again, or clear the field.")
 	}
 	context, err := parsePairs(v.Text("context"))
 	return map[*kms.Operation]any{

@@ -299,7 +299,8 @@ func (x *Index) list() error {
 		if f.path == "" && !f.useCopy() {
 			x.pendingCopies = append(x.pendingCopies, copyJob{filepath.Join(filepath.Dir(x.path), name), f.copyPath()})
 			_ = x.noteUnreadable(name,
-				errors.New("it was compressed by another program: a seekable copy is being made"))
+				errors.New("the file was compressed by another program, so Lockstep is making a copy that "+
+					"it can search"))
 			continue
 		}
 		if f.sourceInode != f.inode {

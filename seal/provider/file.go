@@ -71,8 +71,8 @@ func (k keyFile) read() (secret.Bytes, error) {
 		if onReadOnlyMount(k.path) {
 			remedy = "its mount is read-only, so set the mode where it is mounted; in Kubernetes, defaultMode: 0440"
 		}
-		return nil, fmt.Errorf("%s has mode %04o: only its owner may write it, and only its owner and group read it "+
-			"(%s)",
+		return nil, fmt.Errorf("%s has mode %04o, but must be writable only by its owner, and readable only by its "+
+			"owner and group (%s)",
 			k.path, mode, remedy)
 	}
 	f, err := os.Open(k.path)

@@ -90,8 +90,8 @@ func parseProgramText(text []byte, cluster string) (secret.Bytes, error) {
 		}
 		key.Wipe()
 	}
-	return nil, errors.New("did not return the original plaintext: it has another key, or prints messages to " +
-		"standard output")
+	return nil, errors.New("did not return the original plaintext: the program uses a different key, or prints " +
+		"messages to standard output")
 }
 
 // CheckProgram returns the reason why the program of an exec: address would not be started. It runs nothing, and

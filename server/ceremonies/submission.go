@@ -65,8 +65,8 @@ func (s *submission) prepare(ctx context.Context) (err error) {
 		return kms.Errorf(kms.CodeValidation, "The parameters of a ceremony can have at most %d bytes.", maxTermsBytes)
 	}
 	if len(s.q.AgreedTerms) > 0 && !slices.Equal(s.q.AgreedTerms, s.Terms.List) {
-		return kms.Errorf(kms.CodeConflict, "The operation's terms have changed since you saw them, so your share "+
-			"was not counted. Run the command again to review the new terms.")
+		return kms.Errorf(kms.CodeConflict, "The operation's details have changed since you saw them, so your share "+
+			"was not counted. Run the command again to review the new details.")
 	}
 	return nil
 }

@@ -268,7 +268,8 @@ func (n *Node) servePledge(ctx context.Context, q pledgeRequest) (empty, error) 
 	began, _ := n.id.cfg.Dir.Epochs()
 	if q.NodeID != n.nodeID || q.Began != began || q.Log.LastIndex != n.raft.Position().LastIndex ||
 		!n.isQuiet(n.raft.LeaderSilence()) {
-		return empty{}, rpc.Errorf(rpc.KindRefused, "it is in contact with a leader, or knows of another failover")
+		return empty{}, rpc.Errorf(rpc.KindRefused, "that node is in contact with a leader, or knows of "+
+			"another failover")
 	}
 	return empty{}, n.id.cfg.Dir.Pledge(q.Epoch)
 }

@@ -30,12 +30,13 @@ func (n *Node) LeftBehindState(ctx context.Context) (*fsm.View, membership.Reach
 // Such a node would have been sent the state anyway. A node that was left behind cannot know the present members.
 func (n *Node) CheckRejoiner(v *fsm.View, p transport.Peer) error {
 	if _, latest := n.id.cfg.Dir.Epochs(); p.Epoch < latest {
-		return rpc.Errorf(rpc.KindRefused, "it knows of a later failover or recovery than node %s does", p.Name)
+		return rpc.Errorf(rpc.KindRefused, "the returning node knows of a later failover or recovery than "+
+			"node %s does", p.Name)
 	}
 	sponsor := slices.ContainsFunc(n.id.cfg.Sponsors, func(s Peer) bool { return s.Name == p.Name })
 	if _, _, known := membership.Find(v, p.Name); !known && !n.id.isExpectedPeer(p.Name) && !sponsor {
-		return rpc.Errorf(rpc.KindRefused, "it does not know node %s; ask a node that was a member before "+
-			"the failover", p.Name)
+		return rpc.Errorf(rpc.KindRefused, "the returning node does not know node %s, which is running the rejoin; "+
+			"send the command to a node that was a member before the failover", p.Name)
 	}
 	return membership.CheckMachine(v, p)
 }

@@ -322,8 +322,8 @@ func checkSite(v *fsm.View, site string) error {
 		return rpc.Errorf(rpc.KindRefused, "this cluster has named sites (%s); name the one that has survived: "+
 			"'lockstep operator site failover SITE'", strings.Join(sortedUnique(known), ", "))
 	case site == "" && !level.Taken(v, level.Sites):
-		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d, which this cluster has not finalized; see "+
-			"'lockstep operator recover --help'", level.Sites.Level)
+		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d of the data format, and this cluster has not "+
+			"finalized that upgrade; see 'lockstep operator recover --help'", level.Sites.Level)
 	case site == "":
 	case len(known) == 0:
 		return rpc.Errorf(rpc.KindNotFound, "no node has a site: sites require cluster level 3 and the 'site' "+

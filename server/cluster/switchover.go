@@ -79,10 +79,10 @@ func (n *Node) votersAt(ctx context.Context, g *leadership, site string, records
 		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s is no longer the leader", n.name)
 	}
 	if len(ready) < max(1, voterCount(len(ready)+len(problems), records)) {
-		return nil, rpc.Errorf(rpc.KindRefused, "site %s is not ready for the votes (%s). Nothing was changed; first "+
-			"bring those nodes back. After a failover, run 'lockstep operator site rejoin %[1]s'. If they are "+
-			"sealed, run 'lockstep operator unseal --cluster'. Remove a node only if its machine is permanently "+
-			"lost, not if it is cut off",
+		return nil, rpc.Errorf(rpc.KindRefused, "site %s is not ready to become the voting site (%s). Nothing was "+
+			"changed; first bring those nodes back. After a failover, run 'lockstep operator site rejoin %[1]s'. If "+
+			"the nodes are sealed, run 'lockstep operator unseal --cluster'. Remove a node only if its machine is "+
+			"permanently lost, not if it is cut off",
 			site, strings.Join(sortedUnique(problems), "; "))
 	}
 	return chooseVoters(ready, records), nil

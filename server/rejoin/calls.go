@@ -158,7 +158,7 @@ func (n *Node) serveRead(ctx context.Context, p transport.Peer, q readRequest) (
 		n.sending.Store(out)
 	}
 	if q.Offset < 0 || q.Offset > len(out.data) {
-		return nil, rpc.Errorf(rpc.KindInvalid, "the state has no such part")
+		return nil, rpc.Errorf(rpc.KindInvalid, "the requested offset is outside the node's saved data")
 	}
 	part := out.data[q.Offset:min(q.Offset+partSize, len(out.data))]
 	if len(part) < partSize {
@@ -174,7 +174,7 @@ func (n *Node) formerView(ctx context.Context, id string) (*fsm.View, error) {
 	states, _ := keptIn(n.Dir)
 	i := slices.IndexFunc(states, func(k kept) bool { return k.aside.NodeID == id })
 	if i < 0 {
-		return nil, rpc.Errorf(rpc.KindNotFound, "the node has no such state")
+		return nil, rpc.Errorf(rpc.KindNotFound, "the node has no saved data with this ID")
 	}
 	return n.readKept(states[i])
 }
@@ -202,7 +202,7 @@ func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRe
 		return done, err
 	}
 	if v == nil || reach != q.Reach {
-		return done, rpc.Errorf(rpc.KindRefused, "the node's state is not the one that was read")
+		return done, rpc.Errorf(rpc.KindRefused, "the node's data has changed since the rejoin read it")
 	}
 	note, err := json.Marshal(kept{Since: q.Now, Reach: reach, Sponsor: cluster.Peer{Name: p.Name, Addr: p.PeerAddr}})
 	if err != nil {

@@ -83,7 +83,7 @@ func TestOnlyTheStateThatWasReadIsSetAside(t *testing.T) {
 		{Epoch: r.Epoch, Term: r.Term - 1, Index: r.Index},
 		{Epoch: r.Epoch, Term: r.Term, Index: r.Index - 1},
 	} {
-		wantRefusal(t, setAside(t, n, n.Dir.NodeID(), other), "not the one that was read")
+		wantRefusal(t, setAside(t, n, n.Dir.NodeID(), other), "changed since the rejoin")
 	}
 	check(t, setAside(t, n, "an earlier id", r)) // A late retry has no effect.
 
@@ -99,8 +99,8 @@ func TestCurrentStateIsNeitherSentNorSetAside(t *testing.T) {
 	t.Parallel()
 	n, _ := startNode(t, t.TempDir())
 	_, err := n.fetch(t.Context(), n.Name, n.Dir.NodeID())
-	wantRefusal(t, err, "no such state")
-	wantRefusal(t, setAside(t, n, n.Dir.NodeID(), membership.Reach{}), "not the one that was read")
+	wantRefusal(t, err, "no saved data")
+	wantRefusal(t, setAside(t, n, n.Dir.NodeID(), membership.Reach{}), "changed since the rejoin")
 }
 
 func TestOnlyTheStateThatWasOfferedIsRead(t *testing.T) {
@@ -117,7 +117,7 @@ func TestOnlyTheStateThatWasOfferedIsRead(t *testing.T) {
 	wantRefusal(t, open(reach.Epoch, reach.Index+1), "changed during the operation")
 	for _, offset := range []int{-1, partSize} {
 		_, err := n.serveRead(t.Context(), transport.Peer{}, readRequest{ID: n.Dir.NodeID(), Offset: offset})
-		wantRefusal(t, err, "no such part")
+		wantRefusal(t, err, "offset is outside")
 	}
 }
 

@@ -193,7 +193,7 @@ func (r *run) open(ctx context.Context, s *state) (*archive.File, error) {
 		return nil, err
 	}
 	if f.Manifest.Epoch != s.reach().Epoch || f.Manifest.Index != s.reach().Index {
-		return nil, errors.New("it changed during the operation")
+		return nil, errors.New("the node's data changed during the operation")
 	}
 	r.files[s.offer.ID] = f
 	return f, nil

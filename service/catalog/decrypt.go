@@ -49,9 +49,9 @@ func (v *View) DecryptAt(now func() int64, k *Key, version uint32, open func(*ma
 	}
 	switch {
 	case expired != nil && (err == ErrNotFound || kms.CodeOf(err) == kms.CodeInvalidCiphertext):
-		err = kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext uses version %d of key %s. The key material %s, "+
-			"which a merge added to that version, has expired or was deleted. Import it again with "+
-			"'lockstep key import'.", version, k.ARN, expired.ID)
+		err = kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext uses version %d of key %s. The key material %s "+
+			"has expired or was deleted. That material was added to the version when a backup or another node's data "+
+			"was merged into the cluster. Import it again with 'lockstep key import'.", version, k.ARN, expired.ID)
 	case err == ErrNotFound && k.ImportsRotations() && int(version) >= k.MinDecryption:
 		return v.decryptSkipped(k, version, open)
 	}

@@ -87,8 +87,8 @@ func (r *Request) CheckSecondSite(ctx context.Context) error {
 	if ok, err := r.twoSitesHave(ctx, 0, contactWait); ok || err != nil {
 		return err
 	}
-	return kms.Errorf(kms.CodeUnavailable, "New keys, key material and secrets need a second site, and none is "+
-		"reachable; nothing was changed. %s", SecondSiteRemedy).RetryIn(time.Second)
+	return kms.Errorf(kms.CodeUnavailable, "New keys, key material and secrets must be replicated to a second site, "+
+		"and none is reachable; nothing was changed. %s", SecondSiteRemedy).RetryIn(time.Second)
 }
 
 func (r *Request) twoSitesHave(ctx context.Context, index uint64, wait time.Duration) (bool, error) {

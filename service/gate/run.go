@@ -89,7 +89,8 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 			return err
 		}
 	}
-	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached %d.%d yet; it is at %d.%d (epoch.index).",
+	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached the requested log position %d.%d yet; it "+
+		"is at %d.%d (epoch.index).",
 		c.MinEpoch, c.MinIndex, r.epoch, r.View.Index())
 }
 

@@ -111,7 +111,7 @@ func (r *Request) TakeTurn() error {
 	// The wait can take seconds, during which the key may have been disabled. If the state has changed, fail a
 	// cryptographic operation here. Request.attempt sees viewOutdated and runs it again on the new state.
 	if r.viewOutdated = r.Op.Crypto && r.leased && !r.View.SameState(r.pin.View()); r.viewOutdated {
-		return kms.Errorf(kms.CodeUnavailable, "The state changed while the request waited; try again.")
+		return kms.Errorf(kms.CodeUnavailable, "The cluster's data changed while the request was queued; try again.")
 	}
 	return r.pin.Err() // The node may have been sealed during the wait.
 }

@@ -130,7 +130,8 @@ func replayAccessKey(r *gate.Request, rs *gate.Records) (any, error) {
 func replayedCredential(r *gate.Request, rs *gate.Records) (*kms.Credential, error) {
 	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
 	if err == nil && (r.Op == kms.OpCreateAccessKey || r.Op == kms.OpCreateAccount) && len(c.Secret) == 0 {
-		return nil, kms.Errorf(kms.CodeNotFound, "The access key that the original request created has been deleted.")
+		return nil, kms.Errorf(kms.CodeNotFound, "This request is a retry. The access key that the original request "+
+			"created has been deleted.")
 	}
 	return c, err
 }

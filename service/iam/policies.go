@@ -284,7 +284,8 @@ func replayVersion(r *gate.Request, rs *gate.Records) (any, error) {
 			return &kms.PolicyVersionAnswer{PolicyVersion: versionEntry(p, v, true)}, nil
 		}
 	}
-	return nil, kms.Errorf(kms.CodeNotFound, "The policy version that the original request created no longer exists.")
+	return nil, kms.Errorf(kms.CodeNotFound, "This request is a retry. The policy version that the original request "+
+		"created no longer exists.")
 }
 
 // findVersion returns the index in p.Versions of the version with the given id.

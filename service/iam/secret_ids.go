@@ -144,7 +144,8 @@ func replaySecretID(r *gate.Request, rs *gate.Records) (any, error) {
 		return nil, err
 	}
 	if s.Accessor == "" {
-		return nil, kms.Errorf(kms.CodeNotFound, "The secret ID that the original request created is no longer valid.")
+		return nil, kms.Errorf(kms.CodeNotFound, "This request is a retry. The secret ID that the original request "+
+			"created is no longer valid.")
 	}
 	return secretIDAnswer(r, s), nil
 }

@@ -47,7 +47,8 @@ func (l *Login) store(r *gate.Request, settings kms.RoleLogins, s *auth.Session,
 	}
 	deletions, err := makeRoom(r, fsm.KindStoredToken, s.Account, s.RoleID, limits.RoleTokens, ofAccount)
 	if r.ValidUntil() != 0 {
-		err = kms.Errorf(kms.CodeNoQuorum, "The token cannot be stored, because the site is cut off.").
+		err = kms.Errorf(kms.CodeNoQuorum, "The token cannot be stored, because the site is cut off from the "+
+			"cluster's leader.").
 			RetryIn(time.Second)
 	}
 	if err != nil && settings.TokenUses == 0 {

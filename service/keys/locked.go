@@ -96,7 +96,7 @@ func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
 			return kms.Scope{Account: parts[0], Region: parts[1]}, [16]byte(raw), nil
 		}
 	}
-	return s, after, kms.Errorf(kms.CodeInvalidMarker, "The marker does not belong to this listing.")
+	return s, after, kms.Errorf(kms.CodeInvalidMarker, "The pagination marker was not returned by this list operation.")
 }
 
 // search examines the keys of one account and region, starting after the given key id. If the page fills up, it returns

@@ -329,8 +329,9 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 			return nil, errNotEmpty(q.Path, "secrets", region)
 		}
 		if !r.View.Taken(level.UndoValues) {
-			return nil, kms.Errorf(kms.CodeInvalidState, "The mount %s/ holds secrets that are deleted but can "+
-				"still be undeleted. The mount can be disabled once the cluster is at level %d.",
+			return nil, kms.Errorf(kms.CodeInvalidState, "The mount %s/ holds secrets that are deleted but can still "+
+				"be undeleted. The mount can be disabled once the cluster is at level %d of the data format: see "+
+				"'lockstep operator level'.",
 				q.Path, level.UndoValues.Level)
 		}
 	}

@@ -36,8 +36,9 @@ func hideUndoValues(r *gate.Request, c *gate.Change, m *kms.Mount, since int64) 
 		return err
 	}
 	return &gate.NeedsCreate{
-		Refusal: kms.Errorf(kms.CodeUnavailable, "Lockstep has not finished hiding the earlier secret values in the "+
-			"mount %s/. Try again.", m.Path),
+		Refusal: kms.Errorf(kms.CodeUnavailable, "The KV version 1 mount %s/ cannot be changed yet. Lockstep has not "+
+			"finished updating the secrets in the mount so that overwritten and deleted values stay unreadable after "+
+			"the change. Try again.", m.Path),
 		Make: func(ctx context.Context) error { return hideInBatches(ctx, r, m, all, since) },
 	}
 }

@@ -477,8 +477,8 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 		}
 	}
 	if len(refusing) > 0 {
-		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, so the rekey would seal it. "+
-			"Nothing was changed. Check that node's log or seal the node, then submit the shares again.",
+		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, so the rekey would seal that "+
+			"node. Nothing was changed. Check that node's log or seal the node, then submit the shares again.",
 			strings.Join(refusing, ", "))
 	}
 	if taken <= len(given.unreachable) {

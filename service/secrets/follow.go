@@ -44,7 +44,8 @@ func checkMayFollow(r *gate.Request, s *kms.Secret, q *kms.ImportSecretRequest) 
 		return nil
 	case slices.ContainsFunc(s.Versions, func(v kms.SecretVersion) bool { return !v.Imported }):
 		return kms.Errorf(kms.CodeInvalidState,
-			"%s was written in Lockstep, so it cannot be updated from its source; nothing was changed.", s.Name)
+			"%s has a version that was written in Lockstep, so an import can no longer update the secret; nothing "+
+				"was changed.", s.Name)
 	case s.Source != "" && s.Source != q.Source:
 		return kms.Errorf(kms.CodeInvalidState, "%s was imported from another source; nothing was changed.", s.Name)
 	}

@@ -76,7 +76,8 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 		}
 		if here != nil && (!here.Imported || v.Version <= a.Current && here.Created != v.CreatedAt.UnixMilli()) {
 			return nil, kms.Errorf(kms.CodeInvalidState, "Version %d of %s does not match the source, and an import "+
-				"would supersede it; nothing was changed. Compare the values, and write the correct one.",
+				"would supersede that version; nothing was changed. Compare the value in Lockstep with the value at "+
+				"the source, and write the correct one.",
 				here.Version, s.Name)
 		}
 		if v.Version <= a.Current {

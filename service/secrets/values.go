@@ -245,7 +245,7 @@ func replayPut(r *gate.Request, rs *gate.Records) (any, error) {
 		}
 	}
 	return nil, kms.Errorf(kms.CodeNotFound,
-		"The original request wrote a version of %s that has since been destroyed.",
+		"This request is a retry. The original request wrote a version of %s that has since been destroyed.",
 		s.Name)
 }
 

@@ -26,7 +26,7 @@ const (
 )
 
 // ErrNoSpace means that a file was abandoned to keep the disk from filling up.
-var ErrNoSpace = errors.New("no space is left on the disk except the reserve")
+var ErrNoSpace = errors.New("no space is left on the disk, apart from the minimum that must stay free for other files")
 
 // Put implements Store.
 func (d Directory) Put(ctx context.Context, name string, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {

@@ -14,7 +14,7 @@ import (
 
 var (
 	// ErrVersionRemains means that a file is no longer listed, but the bucket still has a version of it.
-	ErrVersionRemains = errors.New("the bucket keeps a version of it")
+	ErrVersionRemains = errors.New("the bucket keeps a version of the file")
 	// ErrVersionsUnseen means that a bucket has versions that the credentials may not list.
 	ErrVersionsUnseen = errors.New("the bucket uses versioning, but its object versions cannot " +
 		"be listed (s3:ListBucketVersions)")

@@ -16,7 +16,7 @@ const (
 )
 
 var (
-	errElectionUnderWay = errors.New("an election is under way, and is given time to end")
+	errElectionUnderWay = errors.New("waiting for the current election to finish")
 	errVoteExpired      = errors.New("the vote came too late to count")
 )
 

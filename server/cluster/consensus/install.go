@@ -28,7 +28,7 @@ func (n *Node) mayInstall(end logEnd) error {
 // while the snapshot is in transit. A snapshot that is resent because the response was lost is accepted again.
 func (n *Node) checkSnapshotNotStale(end logEnd) error {
 	if end.Index < n.AppliedIndex() && end.Term <= n.end().Term {
-		return rpc.Errorf(rpc.KindRefused, "the snapshot is older than what is here")
+		return rpc.Errorf(rpc.KindRefused, "the snapshot is older than the data on the receiving node")
 	}
 	return nil
 }
@@ -88,7 +88,8 @@ func (n *Node) inspect(state io.Reader, here *fsm.View) error {
 	if err := next.View().Continues(here); err != nil {
 		n.cfg.Quarantine("this node has acknowledged data that is missing from the leader's snapshot (" +
 			err.Error() + "): a majority has lost that data")
-		return rpc.Errorf(rpc.KindQuarantined, "what was acknowledged is not replaced")
+		return rpc.Errorf(rpc.KindQuarantined, "the snapshot was refused, because installing it would discard "+
+			"acknowledged writes")
 	}
 	return nil
 }

@@ -76,7 +76,8 @@ func (s raftLog) DeleteRange(from, to uint64) error {
 	}
 	if from <= applied {
 		s.n.cfg.Quarantine(fmt.Sprintf("the leader lacks the entries %d to %d, which were acknowledged and are on this node: a majority has lost them", from, applied))
-		return rpc.Errorf(rpc.KindQuarantined, "entries that were acknowledged are not cut off")
+		return rpc.Errorf(rpc.KindQuarantined, "the log was not truncated, because that would discard "+
+			"acknowledged entries")
 	}
 	return s.LogCache.DeleteRange(from, to)
 }

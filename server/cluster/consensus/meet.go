@@ -36,7 +36,7 @@ func (n *Node) mayMissSnapshot(q *raft.AppendEntriesRequest) bool {
 	return offered || q.PrevLogEntry < n.LastIndex()
 }
 
-var errNotStored = errors.New("the follower could not store the entries; its own log says why")
+var errNotStored = errors.New("the follower could not store the entries; see the follower's server log for the reason")
 
 // checkStored returns an error if a follower rejected entries because it could not write them, rather than because its
 // log does not match. After an error, Raft retries the same entries instead of stepping back.

@@ -80,7 +80,8 @@ func (n *Node) serveProgressReport(ctx context.Context, p transport.Peer, q prog
 	if unsaved {
 		// The call must return even if the disk hangs.
 		if err := rpc.Within(ctx, func() error { return n.progress.save(ctx) }); err != nil {
-			return progressAnswer{}, rpc.Errorf(rpc.KindDisk, "the start of node %s could not be noted: %v", p.Name,
+			return progressAnswer{}, rpc.Errorf(rpc.KindDisk, "could not record on disk that node %s "+
+				"has started: %v", p.Name,
 				err)
 		}
 	}
@@ -232,7 +233,8 @@ func (n *Node) checkVoteAllowed(other raft.Server, c candidacy) error {
 			return rpc.Errorf(rpc.KindRefused, "%s: %v", DoubtCopied, err)
 		}
 		if c.log.before(known.end) {
-			return rpc.Errorf(rpc.KindRefused, "another voter has a later log than the candidate, and this node's may be an old copy")
+			return rpc.Errorf(rpc.KindRefused, "another voter has a later log than the candidate, and this node's "+
+				"data may be an old copy")
 		}
 		if c.term != 0 && c.term <= known.term {
 			return rpc.Errorf(rpc.KindRefused, "this node may have voted in term %d after its data was copied", c.term)

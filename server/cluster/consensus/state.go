@@ -37,7 +37,8 @@ func (s raftFSM) Restore(from io.ReadCloser) error {
 // Snapshot implements raft.FSM.
 func (s raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if why := s.n.cfg.Quarantined(); why != "" {
-		return nil, rpc.Errorf(rpc.KindQuarantined, "no snapshot is made of a state that differs from the majority's: %s", why)
+		return nil, rpc.Errorf(rpc.KindQuarantined, "cannot take a snapshot, because this node's data differs from "+
+			"the majority's data: %s", why)
 	}
 	state, err := s.FSM.Snapshot()
 	if err != nil {

@@ -89,7 +89,7 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 		return nil, 0, err
 	}
 	if a := answer.(*ceremony.ReleaseAnswer); !a.Released {
-		return nil, 0, kms.Errorf(kms.CodeConflict, "Releasing the deletion hold would immediately destroy keys "+
+		return nil, 0, kms.Errorf(kms.CodeConflict, "Resuming scheduled key deletions would immediately destroy keys "+
 			"whose deletion date has passed (%d). Nothing was changed. To review and confirm these deletions, run "+
 			"'lockstep operator snapshot release' with an up-to-date CLI.", a.Passed)
 	}
