@@ -15,19 +15,21 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-const takesBack = `Removes the permissions that 'allow' gave: all of them, or those named by --to.
+const takesBack = `Removes the permissions that the matching 'allow' command gave. With --to, only
+the listed permissions are removed.
 
-The command then checks what access remains. It fails if another policy or a
-grant still allows the same operations. It warns about access that depends on a
-condition or on assuming a role, and about members of a group who keep their
-access.`
+The command then checks what access remains. It exits with an error if another
+policy or a grant still allows the same operations. It warns about access that
+depends on a condition or on assuming a role, and about members of a group who
+keep their access.`
 
 // Key returns the command that allows the use of a key.
 func Key(a *cli.App) *cobra.Command {
 	return build(a, allow.Key, &cobra.Command{Use: "allow KEY", Short: "Let a user, group or role use a key",
 		Long: `Lets an identity describe a key and use it for cryptographic operations, through
-an inline policy. The permission stays with the key if its alias is moved.
-Existing permissions are kept. Use --to to add only some of these operations:
+an inline policy. If you name the key by an alias and later point the alias to
+another key, the permission still applies to the original key. Existing
+permissions are kept. Use --to to add only some of these operations:
 
 - encrypt, which includes data keys, and decrypt
 - sign and verify
@@ -51,7 +53,7 @@ func Secrets(a *cli.App) *cobra.Command {
 		Long: `Lets an identity read a secret, in every region, through an inline policy. If
 NAME ends with a slash, the identity can read and list all secrets below that
 folder. The identity can also use the keys that encrypt these secrets, but only
-for these secrets. With --to write, the identity can add versions, but not
+to access these secrets. With --to write, the identity can add versions, but not
 delete them.`,
 		Example: `  lockstep secret allow kv/shop/ --user shop
   lockstep secret allow kv/shop/db --group support
@@ -104,8 +106,8 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 		}
 		if !result.Changed && cmd.Flag("wait").Value.String() == "all" {
 			return errors.New("there was nothing to remove, so the command did not wait for any node. An earlier " +
-				"change applies everywhere once revocation_bound and each site's lease duration have " +
-				"passed. " + result.Warning)
+				"change applies everywhere after the time set by revocation_bound has passed, as well as each site's " +
+				"lease duration. " + result.Warning)
 		}
 		if !a.WantsJSON() {
 			for _, warning := range result.Warnings {

@@ -26,8 +26,10 @@ type commands struct{ *cli.App }
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	return a.ClientFlags(cli.Group("approval", "Require several people to approve irreversible changes",
-		`While approvals are on, destroying key material or a secret value requires the signatures of at least two
-approvers. Each approver is identified by an SSH key. Changing the approvers requires a threshold of the key shares.`,
+		`While approvals are on, destroying key material or a secret value requires the
+signatures of at least two approvers. Each approver is identified by an SSH key.
+Changing the approvers requires as many key shares as it takes to unseal a node.
+A scheduled deletion that is waiting for approval is called a held deletion.`,
 		cli.Grave(a.enable()), cli.Grave(a.disable()), a.list(), a.show(), cli.Grave(a.approve()),
 		cli.Grave(a.reject())))
 }
@@ -35,7 +37,8 @@ approvers. Each approver is identified by an SSH key. Changing the approvers req
 const approvalsOff = "Approvals are off: a single credential can destroy keys and secrets."
 
 func (a commands) list() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the approvers, requests and held deletions", Args: cli.Exactly(),
+	cmd := &cobra.Command{Use: "list", Short: "List the approvers, requests and deletions awaiting " +
+		"approval", Args: cli.Exactly(),
 		Example: "  lockstep approval list\n  lockstep approval list --exceptions"}
 	exceptions := cmd.Flags().Bool("exceptions", false,
 		"also list the retention limits and expiry dates that destroy data without approval")
@@ -83,7 +86,7 @@ func listAll(ctx context.Context, c *client.Client, exceptions bool) (all *cerem
 }
 
 func (a commands) show() *cobra.Command {
-	cmd := &cobra.Command{Use: "show ID", Short: "Show a request or a held deletion",
+	cmd := &cobra.Command{Use: "show ID", Short: "Show a request or a deletion that is awaiting approval",
 		Example: "  lockstep approval show 5d41402abc4b2a76"}
 	q := &ceremony.DescribeApprovalRequest{}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDescribeApproval, (*client.Client).DescribeApproval), q,

@@ -21,15 +21,18 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-const sharesHelp = "\n\nThis requires a threshold of the key shares, from hidden prompts, standard input or arguments."
+const sharesHelp = "\n\nThe command requires as many key shares as it takes to unseal a node. It reads the shares " +
+	"from hidden prompts, standard input or arguments."
 
 func (a commands) enable() *cobra.Command {
 	cmd := &cobra.Command{Use: "enable --approver NAME=FILE... [SHARE...]", Args: keyshares.Args,
 		Short: "Turn approvals on, or replace the approvers",
-		Long: `Turns approvals on. If they are already on, the command replaces all approvers and discards the pending
-requests and signatures. The command first lists the existing retention limits and expiry dates, which continue to
-destroy data. By default, it waits up to 30 seconds for all nodes at all sites, and names those that lack the
-change.` + sharesHelp,
+		Long: `Turns approvals on. If they are already on, the command replaces all approvers
+and discards the pending requests and signatures. The command first lists the
+existing retention limits and expiry dates, which continue to destroy data
+without approval. By default, the command waits up to 30 seconds for all nodes
+at all sites to apply the change, and then lists any nodes that have not
+confirmed it.` + sharesHelp,
 		Example: `  lockstep approval enable --required 2 --approver ann=ann.pub \
     --approver bob=bob.pub --approver cy=cy.pub`}
 	q := &ceremony.EnableApprovalsRequest{}
@@ -136,8 +139,8 @@ func (a commands) sendEnable(cmd *cobra.Command, c *client.Client, q *ceremony.E
 // warnOfLaggingNodes names the nodes that lack a change. Waiting for all nodes is not enough: it skips those whose
 // lease has expired, and a failover can still choose them.
 func (a commands) warnOfLaggingNodes(ctx context.Context, c *client.Client, meta *client.Meta) {
-	const risk = " A failover or recovery from a node without this change would undo it. Check that " +
-		"'lockstep operator members' shows every node as healthy."
+	const risk = " This change would be lost in a failover or recovery that uses a node that has not applied it. " +
+		"Check that 'lockstep operator members' shows every node as healthy."
 	_, position, _ := strings.Cut(meta.Index, ".")
 	index, invalid := strconv.ParseUint(position, 10, 64)
 	all, err := c.Members(ctx)
@@ -164,8 +167,8 @@ func (a commands) warnOfLaggingNodes(ctx context.Context, c *client.Client, meta
 
 func (a commands) disable() *cobra.Command {
 	cmd := &cobra.Command{Use: "disable [SHARE...]", Short: "Turn approvals off", Args: keyshares.Args,
-		Long: "Turns approvals off. Deletions that were held for approval then proceed when they are due, " +
-			"even if an approver rejected them." + sharesHelp,
+		Long: "Turns approvals off. Scheduled deletions that were waiting for approval then proceed on their " +
+			"deletion dates, even if an approver rejected them." + sharesHelp,
 		Example: "  lockstep approval disable\n  lockstep approval disable --collect"}
 	g := a.collector(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

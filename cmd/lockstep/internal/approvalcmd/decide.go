@@ -30,10 +30,11 @@ type decision struct {
 
 func (a commands) approve() *cobra.Command {
 	d := &decision{commands: a, approves: true}
-	cmd := &cobra.Command{Use: "approve [ID...]", Short: "Approve requests or held deletions with your SSH key",
-		Long: `Shows a statement of the requests' effects, and signs it as one approver. Once enough approvers have
-signed, the requester can repeat the request once. A scheduled deletion that was held for approval proceeds when it
-is due.`,
+	cmd := &cobra.Command{Use: "approve [ID...]", Short: "Approve requests or scheduled deletions with your SSH key",
+		Long: `Shows what the requests would do, and signs that description with your SSH key.
+Your signature counts as one approval. After enough approvers have signed, the
+requester can send the request again. The approval is valid for one use. An
+approved scheduled deletion proceeds automatically when it is due.`,
 		Example: "  lockstep approval approve 5d41402abc4b2a76\n  lockstep approval approve --held --key id_ed25519",
 		Args: func(_ *cobra.Command, ids []string) error {
 			if d.held == (len(ids) > 0) {
@@ -41,17 +42,19 @@ is due.`,
 			}
 			return nil
 		}}
-	cmd.Flags().BoolVar(&d.held, "held", false, "approve all held deletions, except those that are rejected or "+
-		"that you have signed")
+	cmd.Flags().BoolVar(&d.held, "held", false, "approve all scheduled deletions that are waiting for approval, "+
+		"except those that were rejected or that you have already signed")
 	cmd.Flags().BoolVar(&d.yes, "yes", false, "do not ask for confirmation")
 	return cli.Calls(d.bind(cmd), "ApproveRequests", "DescribeApproval", "ListApprovals")
 }
 
 func (a commands) reject() *cobra.Command {
 	d := &decision{commands: a, yes: true}
-	cmd := &cobra.Command{Use: "reject ID...", Short: "Reject requests or held deletions with your SSH key",
-		Long: `Rejects requests, even if they are already approved. One approver is enough. A rejected deletion
-stays scheduled, but does not proceed. The key stays unusable until the owner cancels the deletion.`,
+	cmd := &cobra.Command{Use: "reject ID...", Short: "Reject requests or scheduled deletions with your SSH key",
+		Long: `Rejects requests, even if they are already approved. A rejection requires only
+one approver. A rejected deletion stays scheduled, but does not proceed. A key
+that is scheduled for deletion stays unusable until its owner cancels the
+deletion.`,
 		Example: "  lockstep approval reject 5d41402abc4b2a76", Args: cli.AtLeast("ID")}
 	return cli.Calls(d.bind(cmd), "RejectRequests", "DescribeApproval")
 }
@@ -229,8 +232,8 @@ func nextStep(p ceremony.PendingApproval) string {
 	const cancel = "\nThe deletion stays scheduled and held. To cancel it, the owner runs:\n  lockstep "
 	switch found := heldResource.FindStringSubmatch(strings.Join(p.Effects, "")); {
 	case p.State == "approved" && p.Held:
-		return "\nThe deletion proceeds when due, unless an outage or restore has also put it on\n" +
-			"hold. 'lockstep status' reports that."
+		return "\nThe deletion proceeds when due, unless an outage or restore has also put it on\nhold. 'lockstep " +
+			"status' reports such holds."
 	case p.State == "approved":
 		return " The requester can repeat it."
 	case p.RejectedBy == "" || !p.Held || found == nil:

@@ -100,7 +100,7 @@ func (a commands) agentKeys() (keys []ssh.Signer, release func(), err error) {
 func (a commands) agentKey(file string, public ssh.PublicKey) ([]ssh.Signer, func(), error) {
 	keys, release, err := a.agentKeys()
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s has no unencrypted private key, so it needs ssh-agent: %w", file, err)
+		return nil, nil, fmt.Errorf("%s has no unencrypted private key, so signing needs ssh-agent: %w", file, err)
 	}
 	for _, key := range keys {
 		if approver.Format(key.PublicKey()) == approver.Format(public) {

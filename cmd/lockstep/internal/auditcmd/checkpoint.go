@@ -15,11 +15,11 @@ func (c commands) checkpoint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "checkpoint", Short: "Show the latest signed head of each node's audit log", Args: cobra.NoArgs,
 		Long: `Show the latest signed head of each node's audit log, as stored in the cluster's
-replicated state.
+replicated state. The head is the latest hash in the log's hash chain.
 
 Store the output of '-o json' out of reach of anyone who can write the audit
-files. 'lockstep audit verify' compares the files with it to detect a truncated
-or rewritten log.`,
+files. 'lockstep audit verify' compares the files with the saved output to
+detect a truncated or rewritten log.`,
 		Example: "  lockstep audit checkpoint\n  lockstep audit checkpoint -o json > checkpoint.json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			call := func(c *client.Client, ctx context.Context, _ *kms.Empty, opts ...client.Option) (*kms.AuditCheckpointAnswer, error) {

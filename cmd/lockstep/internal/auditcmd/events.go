@@ -85,10 +85,10 @@ type filters struct {
 }
 
 const resourceHelp = `A resource is a key, a secret (kv/shop/db), a folder with everything below it
-(kv/shop/), or a KMIP object (ID or SCOPE/NAME), even a deleted one. You can
-omit the mount kv/ and a folder's trailing slash. If a secret and a key alias
-have the same name, the key is selected. To select the secret, use its ARN,
-arn:aws:kv:REGION:ACCOUNT:secret/NAME.`
+(kv/shop/), or a KMIP object (ID or SCOPE/NAME). You can also name a deleted
+resource. You can omit the mount kv/ and a folder's trailing slash. If a secret
+and a key alias have the same name, the key is selected. To select the secret,
+use its ARN, arn:aws:kv:REGION:ACCOUNT:secret/NAME.`
 
 // timeHelp describes the accepted time formats.
 const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, meaning 00:00 UTC), or a duration " +
@@ -98,7 +98,7 @@ const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, m
 func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
 	flags.StringVar(&q.Principal, "principal", "",
-		"the caller, or who started its session: a user, role or person, by name, ARN or access key ID")
+		"name, ARN or access key ID of the user, role or person that made the call or started the caller's session")
 	cli.KeyVar(cmd, &q.KeyID, "key", "the key (ID, ARN or alias), key store or KMIP object that the call accessed")
 	flags.StringVar(&q.Resource, "resource", "", "the key, secret, folder or KMIP object, by name or ARN")
 	cmd.MarkFlagsMutuallyExclusive("key", "resource")
@@ -108,7 +108,7 @@ func (f *filters) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&q.RequestID, "request-id", "", "request ID")
 	flags.StringVar(&q.EventID, "event-id", "", "event ID of the record")
 	flags.StringVar(&q.AccountID, "account", "", "account of the caller or of the key")
-	flags.BoolVar(&f.readOnly, "read-only", false, "show only reads; with =false, show only writes")
+	flags.BoolVar(&f.readOnly, "read-only", false, "show only reads; with --read-only=false, show only writes")
 	cli.Verbatim(cmd, "principal", "key") // The trail also knows names that were deleted.
 	var events []string
 	for _, o := range names.Operations {

@@ -73,12 +73,16 @@ func (c commands) report() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "report RESOURCE", Short: "Show who used a key, secret, folder or KMIP object",
 		Args: cli.Exactly("RESOURCE"),
-		Long: `Lists the callers of a resource, with their numbers of calls and refusals, first and last call, and
-source addresses. VALUE READS counts the calls that returned the value of a secret or KMIP object.
+		Long: `Lists the callers of a resource. For each caller, the report shows how many
+calls were made and refused, the times of the first and last call, and the
+source addresses. The VALUE READS column counts the calls that returned the
+value of a secret or KMIP object.
 
-The report reads the audit logs of all nodes, by default for the last 30 days. A closing summary shows the period
-covered and any gaps in the records. The exit status is 0 even with gaps: check "complete" in JSON. If the resource
-is a key and you redirect the output, the summary goes to standard error.
+The report reads the audit logs of all nodes, by default for the last 30 days. A
+closing summary shows the period covered and any gaps in the records. The exit
+status is 0 even if records are missing. To detect gaps in a script, use -o json
+and check the "complete" field. If the resource is a key and you redirect the
+output, the summary goes to standard error.
 
 ` + resourceHelp + "\n\n" + timeHelp,
 		Example: "  lockstep audit report kv/shop/db\n  lockstep audit report kv/shop/ --since 90d\n" +

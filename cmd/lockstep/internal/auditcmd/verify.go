@@ -30,14 +30,17 @@ func (c commands) verify() *cobra.Command {
 		Long: `Verify the hash chain and signatures of audit log files, and report records that were changed, removed,
 inserted or reordered.
 
-FILE is a file, a pattern, or a directory, such as an archive with a subdirectory for each node.
-Files can be compressed, in any order, and from
-several nodes. By default, they must be the nodes' own files (audit.file) or archived copies. If another sink wrote
-the files, such as a syslog collector, name that sink with --sink.
+FILE is a file, a pattern, or a directory, such as an archive with a
+subdirectory for each node. Files can be compressed, in any order, and from
+several nodes. By default, they must be the nodes' own files (audit.file) or
+archived copies. If the files come from another audit destination (a sink), such
+as a syslog collector, pass that sink's URL to --sink.
 
-The log is complete if every record up to the checkpoint is present and signed. It is intact but incomplete if
-records are missing, but the log explains every gap, for example by a sink outage or retention. Without
---checkpoint, truncation is not detected.
+A checkpoint is the saved output of 'lockstep audit checkpoint -o json'. The log
+is reported as complete if every record up to the checkpoint is present and
+signed. The log is reported as intact but incomplete if records are missing and
+the log itself records a reason for every gap, such as a sink outage or a
+retention limit. Without --checkpoint, truncation is not detected.
 
 Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.`,
 		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/lockstep/kms1
@@ -48,7 +51,7 @@ Exit status: 0 complete or intact, 1 verification failed or a file is unreadable
 				return err
 			}
 			if checkpoints > 1 {
-				c.Say("Warning: only the last --checkpoint is used. Run the command once for each.")
+				c.Say("Warning: only the last --checkpoint is used. Run the command once for each checkpoint.")
 			}
 			if checkpoint != "" {
 				text, err := c.ReadText(checkpoint)
@@ -67,7 +70,8 @@ Exit status: 0 complete or intact, 1 verification failed or a file is unreadable
 		"file with the output of 'lockstep audit checkpoint -o json' (-: standard input)")
 	f.Lookup("checkpoint").Value = countedFlag{f.Lookup("checkpoint").Value, &checkpoints}
 	f.StringVar(&o.Sink, "sink", "",
-		"URL of the sink that wrote the files; comma-separated if it has changed (default: each node's audit.file)")
+		"URL of the sink that wrote the files; if the URL has changed, list all its URLs, separated by commas "+
+			"(default: each node's audit.file)")
 	f.BoolVar(&o.Partial, "partial", false, "accept files that begin in the middle of the log")
 	return cmd
 }
@@ -128,7 +132,7 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 	}
 	if len(hints) > 0 {
 		fmt.Fprintln(w, "The gaps lie within outages of the following sink. Add the flag below only if that sink "+
-			"wrote the files. In any other copy, a gap means that records were removed.")
+			"wrote the files. If the files came from anywhere else, a gap means that records were removed.")
 		for _, sink := range slices.Compact(slices.Sorted(slices.Values(hints))) {
 			fmt.Fprintln(w, "  --sink", cli.Cell(text.ShellQuoted(sink)))
 		}

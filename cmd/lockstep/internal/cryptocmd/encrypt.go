@@ -34,7 +34,7 @@ func Commands(a *cli.App) []*cobra.Command {
 }
 
 const (
-	contextHelp   = "encryption context as NAME=VALUE, repeatable; also required to decrypt"
+	contextHelp   = "encryption context as NAME=VALUE, repeatable; decryption requires the same context"
 	algorithmHelp = "encryption algorithm, for RSA keys (default SYMMETRIC_DEFAULT)"
 )
 
@@ -47,7 +47,7 @@ func addKeyUseFlags(cmd *cobra.Command, tokens *[]string, dry *bool) {
 const (
 	maxMessageBytes   = 4096     // the most that a cluster signs or authenticates, and by default encrypts
 	maxPlaintextBytes = 64 << 10 // the highest value of the setting limits.max_plaintext_bytes
-	useFileEncrypt    = "'lockstep file encrypt' takes any size"
+	useFileEncrypt    = "'lockstep file encrypt' accepts input of any size"
 )
 
 func (a commands) encrypt() *cobra.Command {

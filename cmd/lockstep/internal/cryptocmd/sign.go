@@ -127,7 +127,7 @@ func algorithmFlag[T ~string](cmd *cobra.Command, p *T, words []T) {
 
 func messageTypeFlag(cmd *cobra.Command, p *kms.MessageType) {
 	cli.EnumVar(cmd, p, "message-type", kms.MessageTypes,
-		"input type (default RAW): the message, its digest, or its mu for ML-DSA")
+		"input type (default RAW): the message, its digest, or its ML-DSA message representative (mu)")
 }
 
 // readSignatureOrMAC returns the signature or MAC to verify, from the argument or from file.
@@ -173,8 +173,9 @@ func (a commands) sign() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use: "sign KEY", Short: "Sign a file, a message or a digest", Args: cli.Exactly("KEY"),
-		Long: `Signs standard input and prints the signature in base64. With RSA, ECDSA and ML-DSA,
-input over 4096 bytes is hashed locally; ML-DSA then requires kms:GetPublicKey. Ed25519 is limited to 4096 bytes.
+		Long: `Signs standard input and prints the signature in base64. With RSA, ECDSA and
+ML-DSA, input over 4096 bytes is hashed locally. For ML-DSA, local hashing
+requires the kms:GetPublicKey permission. Ed25519 is limited to 4096 bytes.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep sign alias/signer --in release.tar --out release.sig

@@ -120,8 +120,8 @@ func (d *cluster) vaultAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d
 // and lacks a port. It runs before any node is started.
 func (d *cluster) checkPorts() error {
 	if err := d.checkRange(d.opts.basePort); err != nil {
-		return fmt.Errorf("%w (another 'lockstep dev' may be running; each also uses ports from --base-port + 100, "+
-			"and from --base-port + 200 for the Vault API)", err)
+		return fmt.Errorf("%w (another 'lockstep dev' may be running; each dev cluster also uses peer ports starting "+
+			"at --base-port + 100, and Vault API ports starting at --base-port + 200)", err)
 	}
 	if d.opts.kmip {
 		if err := d.checkRange(d.opts.basePort + 300); err != nil {

@@ -61,14 +61,20 @@ file next to the data.
 The nodes read the backup, key_store, limits, log and raft settings from the environment, such as
 LOCKSTEP_BACKUP_TO.
 
-The Vault API is also served if its ports are free. Use --vault to require it, or --vault=false to disable it.
+The Vault API is also served if its ports are free. Use --vault to make the
+command fail if those ports are in use, or --vault=false to disable the Vault
+API.
 
-With --sites the nodes are at the sites a, b, c and so on. With two sites, site a has the voters and site b has
-the same number of replicas. With three or more sites, the voters are spread over all sites. With --sites, the env
-file also has LOCKSTEP_SITE_A_ADDR, LOCKSTEP_SITE_A_PIDS and so on.
+The --sites flag simulates a cluster that spans several locations, called sites
+and named a, b, c and so on. With two sites, site "a" has the voting nodes and
+site "b" has the same number of non-voting replicas. With three or more sites,
+the voters are spread over all sites. If you use --sites, the file that
+--env-file writes also sets LOCKSTEP_SITE_A_ADDR, LOCKSTEP_SITE_A_PIDS and so
+on.
 
-With --data the cluster is kept: the next start with the same folder brings it back and unseals it.
-Otherwise it uses a temporary folder that is removed on exit.`,
+To keep the cluster's data, specify a folder with --data. Running the command
+again with the same folder restarts and unseals that cluster. Without --data,
+the cluster uses a temporary folder that is removed on exit.`,
 		Example: `  lockstep dev
   lockstep dev --data ./devdata --env-file ./devdata/env
   lockstep dev --sites 2
@@ -94,8 +100,8 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	f.StringVar(&o.envFile, "env-file", "", "write addresses, access key and shares to this file (mode 0600) when the cluster is ready")
 	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit ID of the operator account")
 	f.StringSliceVar(&o.regions, "regions", []string{"us-east-1"}, "regions to serve; the first is the default")
-	f.BoolVar(&o.vault, "vault", true, "serve the Vault HTTP API, 200 ports above each node's API")
-	f.BoolVar(&o.kmip, "kmip", false, "serve KMIP, 300 ports above each node's API")
+	f.BoolVar(&o.vault, "vault", true, "serve the Vault HTTP API on each node's API port plus 200")
+	f.BoolVar(&o.kmip, "kmip", false, "serve KMIP on each node's API port plus 300")
 	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; its peer "+
 		"port is 100 higher")
 

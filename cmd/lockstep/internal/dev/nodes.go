@@ -23,7 +23,8 @@ var targetPattern = regexp.MustCompile(`^([0-9]+|[a-g])$`)
 func nodesCommand(o *options, verb, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " N...", Short: short, Args: cli.AtLeast("N"),
-		Long: short + ". With --sites, the name of a site stands for all its nodes.",
+		Long: short + ". If the cluster was started with 'lockstep dev --sites', you can specify a site name to " +
+			"select all nodes at that site.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
 				if !targetPattern.MatchString(arg) {

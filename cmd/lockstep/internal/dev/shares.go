@@ -25,9 +25,11 @@ func unsealCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unseal [SHARE...]",
 		Short: "Give the running dev cluster its new key shares after a rekey",
-		Long: `Gives the running dev cluster a threshold of the new key shares after a rekey. The cluster unseals its nodes
-with them and stores them for later starts. Without arguments, shares are read from standard input; you can
-pipe in the whole output of 'lockstep operator rekey'.`,
+		Long: `Gives the running dev cluster the new key shares that 'lockstep operator rekey'
+created. Provide at least as many shares as unsealing requires. The cluster
+unseals its nodes with these shares and stores them for later starts. Without
+arguments, shares are read from standard input; you can pipe in the whole output
+of 'lockstep operator rekey'.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given := strings.Join(args, " ")
 			if len(args) == 0 {

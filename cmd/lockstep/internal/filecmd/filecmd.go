@@ -32,10 +32,10 @@ on the PATH under the name age-plugin-lockstep.`,
 		a.encrypt(), a.decrypt(), a.recipient(), a.identity()))
 }
 
-const outputHelp = `The --out file is created, with mode 0600, only when it is complete. An existing
-file keeps its owner, group and mode, except that permissions for other users
-are removed. Its previous contents are saved as FILE.~N~, unless you specify
---overwrite.`
+const outputHelp = `The --out file appears only after all output has been written. A new file gets
+mode 0600. If the file already exists, it keeps its owner, group and mode,
+except that permissions for other users are removed. Its previous contents are
+saved as FILE.~N~, unless you specify --overwrite.`
 
 func (a commands) newJob(cmd *cobra.Command, contextHelp string, args ...string) *job {
 	j := &job{app: a.App}
@@ -81,8 +81,9 @@ func (a commands) decrypt() *cobra.Command {
 	cmd := &cobra.Command{Use: "decrypt", Short: "Decrypt a file or a stream",
 		Long: "Decrypts a file that 'lockstep file encrypt' wrote. The file identifies its key.\n\n" + outputHelp + `
 
-If the input was truncated or modified, no output file is created. Standard
-output still receives the data before the damage, so check the exit status.`,
+If the input was truncated or modified, no output file is created. If you
+decrypt to standard output, the data that precedes the damaged part is still
+written, so check the exit status.`,
 		Example: `  lockstep file decrypt --in backup.tar.age --out backup.tar
   lockstep file decrypt --key alias/app --context db=shop < shop.age | psql shop`}
 	j := a.newJob(cmd, "refuse a file that lacks this `NAME=VALUE` in its encryption context, repeatable")
@@ -113,9 +114,9 @@ which the cluster looks up for each file.
 
 func (a commands) identity() *cobra.Command {
 	return &cobra.Command{Use: "identity", Short: "Print an age identity that decrypts through Lockstep",
-		Long: `Prints an age identity. Use it with programs that need an identity file because
-they lack the age option '-j lockstep'. The identity is the same for everyone,
-and is not secret.`,
+		Long: `Prints an age identity. Save it as an identity file for programs that do not
+support the age option '-j lockstep'. The identity is the same for everyone, and
+is not secret.`,
 		Example: `  lockstep file identity > identity.txt
   age -d -i identity.txt -o backup.tar backup.tar.age`,
 		Args: cli.Exactly(),

@@ -209,7 +209,8 @@ func explainRefusal(k wrappedKey, err error) error {
 		return fmt.Errorf("the file header specifies key %s: %w", k.arn, err)
 	}
 	if strings.Contains(k.arn, ":key/mrk-") && !cli.IsTransient(err) && kms.CodeOf(err) != kms.CodeUnauthenticated {
-		return fmt.Errorf("%w; --key can name a replica of the key in another region", err)
+		return fmt.Errorf("%w; to decrypt with a replica of the key in another region, specify the replica with "+
+			"--key", err)
 	}
 	return err
 }

@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const accessNameHelp = `NAME is a user, a role, or the email address or subject of someone who has signed in through a
-provider. If it is ambiguous, use user/NAME, role/NAME, or the subject with --issuer.`
+const accessNameHelp = `NAME is a user, a role, or the email address or subject of someone who has
+signed in through an identity provider. If NAME matches more than one identity,
+write user/NAME or role/NAME, or specify the subject together with --issuer.`
 
 func (a commands) access() *cobra.Command {
 	return cli.Group("access", "Review, suspend and resume an identity's access", accessNameHelp,
@@ -41,7 +42,8 @@ func (a commands) resolveAccess(ctx context.Context, op *kms.Operation, r *kms.A
 
 // subjectResolver adds the flag --exact, and returns a function that resolves r unless the flag is set.
 func (a commands) subjectResolver(cmd *cobra.Command, op *kms.Operation, r *kms.AccessRequest) func() error {
-	exact := cmd.Flags().Bool("exact", false, "NAME is the exact subject at --issuer; do not look it up")
+	exact := cmd.Flags().Bool("exact", false, "treat NAME as the exact subject from the issuer in --issuer, without "+
+		"searching for a matching identity")
 	return func() error {
 		if !*exact || cli.HasShare(r.Name) {
 			return a.resolveAccess(cmd.Context(), op, r)
@@ -93,7 +95,7 @@ func printSuspension(w io.Writer, answer *kms.AccessAnswer) {
 	switch who := &answer.Identity; {
 	case who.Suspended && who.Issuer != "": // Any text can be a subject, so it may be nobody's.
 		fmt.Fprintln(w, "The subject", accessName(who), "is suspended.")
-		fmt.Fprintln(w, "This stops only sign-ins, sessions and tokens with exactly that subject.")
+		fmt.Fprintln(w, "The suspension stops only sign-ins, sessions and tokens with exactly that subject.")
 	case who.Suspended:
 		fmt.Fprintln(w, accessName(who), "is suspended. Its sessions and tokens have ended.")
 	case who.Deleted && who.Issuer == "":
@@ -107,8 +109,9 @@ func printSuspension(w io.Writer, answer *kms.AccessAnswer) {
 func (a commands) accessResume() *cobra.Command {
 	r := &kms.AccessRequest{}
 	cmd := &cobra.Command{Use: "resume NAME", Short: "Restore a suspended identity's access",
-		Long: `Restores a suspended identity's access. Its access keys, certificates and secret IDs work again, so first
-delete any that have leaked. Its earlier sessions and tokens remain revoked.
+		Long: `Restores a suspended identity's access. Its access keys, certificates and
+AppRole secret IDs work again, so first delete any that have leaked. Its earlier
+sessions and tokens remain revoked.
 
 ` + accessNameHelp,
 		Example: "  lockstep access resume shop"}

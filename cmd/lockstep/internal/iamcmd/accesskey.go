@@ -12,9 +12,10 @@ import (
 
 func (a commands) accessKey() *cobra.Command {
 	return cli.Group("access-key", "Manage the access keys of users",
-		`An access key is the ID and secret that a user signs requests with. A user can have two, to allow rotation:
-create the second, switch to it, then deactivate and delete the first. Use --root instead of a user name to
-manage the access keys of the account's root user.`,
+		`An access key is the ID and secret that a user signs requests with. A user can
+have two access keys. To rotate, create a second access key, switch your
+applications to it, and then deactivate and delete the first. Use --root instead
+of a user name to manage the access keys of the account's root user.`,
 		a.accessKeyCreate(), a.accessKeyList(),
 		a.accessKeyStatus("activate", "Make an access key usable again", kms.AccessKeyActive),
 		cli.Grave(a.accessKeyStatus("deactivate", "Make an access key unusable until it is activated",
@@ -99,7 +100,8 @@ func (a commands) accessKeyDelete() *cobra.Command {
 func (a commands) accessKeyLastUsed() *cobra.Command {
 	r := &kms.AccessKeyRequest{}
 	cmd := &cobra.Command{Use: "last-used ACCESS-KEY-ID", Short: "Show when an access key was last used",
-		Long:    "Shows when an access key was last used. If a node is down or was killed, its last hour of uses may be missing.",
+		Long: "Shows when an access key was last used. If a node is down or was killed, the result may omit " +
+			"requests that the node served in the hour before it stopped.",
 		Example: "  lockstep access-key last-used AKIAIOSFODNN7EXAMPLE"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetAccessKeyLastUsed, (*client.Client).GetAccessKeyLastUsed),
 		r, cli.ArgsInto(&r.AccessKeyID),

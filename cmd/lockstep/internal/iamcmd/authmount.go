@@ -13,8 +13,8 @@ import (
 
 func (a commands) authMount() *cobra.Command {
 	return cli.Group("auth-mount", "Configure Vault auth mounts",
-		`Vault clients log in at auth/PATH/login, and name a role without its account.
-Every PATH works without set-up, for the roles of the operator account (the
+		`Vault clients log in at auth/PATH/login, and specify a role name but no account.
+By default, a login at any PATH looks for the role in the operator account (the
 account that administers the cluster). An auth mount sets the account, the
 allowed issuer or the default role for a PATH. Only the operator account can use
 these commands.`,
@@ -30,17 +30,19 @@ func (a commands) authMountPut() *cobra.Command {
 		Long: `Configures logins at auth/PATH/login. The entire definition is replaced, so
 repeat any flags that you want to keep. Trust policies still control access.
 
-By default, a login at auth/approle with an access key returns that access key
-as the token. After 'lockstep auth-mount put approle', the login returns a
-session that the client can revoke.`,
+By default, if a client logs in at auth/approle with an access key, the Vault
+token that it receives is that same access key. After you run
+'lockstep auth-mount put approle', the login returns a session that the client
+can revoke.`,
 		Example: `  lockstep auth-mount put k8s-prod --account-id 111122223333
   lockstep auth-mount put k8s-test --role-prefix test-
   lockstep auth-mount put jwt --issuer https://gitlab.example --default-role ci`}
 	f := cmd.Flags()
 	f.StringVar(&r.AccountID, "account-id", "", "account of the roles and trust anchors (default: your own)")
 	f.StringVar(&r.Issuer, "issuer", "", "URL of the only issuer that this mount accepts")
-	f.StringVar(&r.RolePrefix, "role-prefix", "", "text to put before the role's name in a login")
-	f.StringVar(&r.DefaultRole, "default-role", "", "role to use if a login specifies none, without the prefix")
+	f.StringVar(&r.RolePrefix, "role-prefix", "", "prefix to add to the role name that a client sends when it logs in")
+	f.StringVar(&r.DefaultRole, "default-role", "", "role to use if a login specifies no role; do not include the "+
+		"--role-prefix")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutAuthMount, (*client.Client).PutAuthMount), r,
 		func(args []string) error {
 			if cmd.Flags().Changed("account") && r.AccountID == "" {
@@ -73,9 +75,10 @@ func (a commands) authMountList() *cobra.Command {
 func (a commands) authMountDelete() *cobra.Command {
 	r := &kms.AuthMountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete PATH", Short: "Delete the definition of an auth mount",
-		Long: `Deletes an auth mount. Logins at PATH then use the operator account again.
-Existing sessions remain valid. To stop
-logins, change the roles' trust policies or delete the issuer.`,
+		Long: `Deletes an auth mount. Vault clients can still log in at auth/PATH/login, but
+Lockstep then looks for the requested role in the operator account (the account
+that administers the cluster). Existing sessions remain valid. To stop logins,
+change the roles' trust policies or delete the issuer.`,
 		Example: "  lockstep auth-mount delete k8s-test"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAuthMount, (*client.Client).DeleteAuthMount), r,
 		func(args []string) error {

@@ -16,7 +16,7 @@ type credentialFormat struct {
 
 func credentialFormatFlags(cmd *cobra.Command) *credentialFormat {
 	f := &credentialFormat{}
-	cmd.Flags().BoolVar(&f.shellExport, "export", false, "print lines for eval instead of a table")
+	cmd.Flags().BoolVar(&f.shellExport, "export", false, "print shell export commands instead of a table")
 	cmd.Flags().BoolVar(&f.credentialProcess, "credential-process", false,
 		"print JSON for the credential_process setting of AWS clients")
 	cmd.MarkFlagsMutuallyExclusive("export", "credential-process")

@@ -22,7 +22,8 @@ func (a commands) simulate() *cobra.Command {
 
 func (a commands) explain() *cobra.Command {
 	return a.simulationCommand("explain", "Explain why a request would be allowed or denied",
-		"Shows the result of 'lockstep policy simulate' as sentences.", printVerdictSentences)
+		"Explains whether a principal may perform an action, without performing it. The check is the same as in "+
+			"'lockstep policy simulate', but the result is written in sentences.", printVerdictSentences)
 }
 
 // simulationCommand builds a command that simulates an authorization decision and prints the verdict with the callback
@@ -35,9 +36,10 @@ func (a commands) simulationCommand(use, short, long string,
 		Long: long + ` The exit status is 0 whether the request is allowed or denied.
 
 Condition keys that describe the principal or the KMS key are set automatically.
-Set other condition keys with --context. If other values could change the
-decision, the access is conditional, and the condition is shown. A statement
-without a Sid is identified by its position, starting at 0.`,
+Set other condition keys with --context. If the decision could change with
+different values of the condition keys, the command reports the access as
+conditional and shows the condition. A statement without a Sid is identified by
+its position, starting at 0.`,
 		Example: fmt.Sprintf(`  lockstep policy %s --principal ann --action kms:Encrypt --resource alias/app
   lockstep policy %s --principal role/shop --action decrypt --resource app --context aws:SourceIp=10.0.0.1`,
 			use, use)}

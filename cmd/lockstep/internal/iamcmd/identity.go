@@ -134,9 +134,9 @@ func (a commands) deleteCommand(k *identityKind, condition string) *cobra.Comman
 	return cli.Command(a.App, cmd, k.delete, r, cli.ArgsInto(&r.Name), func(w io.Writer, _ *kms.Empty) {
 		fmt.Fprintln(w, r.Name+" is deleted.")
 		if k.noun == "user" {
-			a.Remark("Unless the user was suspended, its sessions in roles remain valid. To end them, run " +
-				"'lockstep access suspend user/" + r.Name + " --deleted'. If the cluster is below level 5, run " +
-				"'lockstep role revoke-sessions' for each of those roles instead.")
+			a.Remark("Unless the user was suspended, its sessions in assumed roles remain valid. To end them, run " +
+				"'lockstep access suspend user/" + r.Name + " --deleted'. If the cluster has not been upgraded to " +
+				"level 5, run 'lockstep role revoke-sessions' for each of those roles instead.")
 		}
 	})
 }

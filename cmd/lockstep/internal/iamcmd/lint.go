@@ -26,8 +26,9 @@ func (a commands) lint() *cobra.Command {
 	var kind string
 	cmd := &cobra.Command{Use: "lint [FILE]", Short: "Check a policy without a node", Args: cli.AtMost("FILE"),
 		Long: `Checks the policy in FILE or on standard input without asking a node. Each
-problem is printed as FILE:LINE:COLUMN: MESSAGE. Errors, which a node would also
-reject, give exit status 1. Warnings mark likely mistakes.`,
+problem is printed as FILE:LINE:COLUMN: MESSAGE. An error means that the cluster
+would reject the policy, and makes the command exit with status 1. Warnings mark
+likely mistakes.`,
 		Example: "  lockstep policy lint policy.json\n  lockstep policy lint --kind key key-policy.json\n  lockstep policy lint --kind trust < trust.json",
 		RunE: func(_ *cobra.Command, args []string) error {
 			return a.runLint(optionalArg(args, 0), kind)

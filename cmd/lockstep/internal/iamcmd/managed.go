@@ -84,7 +84,8 @@ func (a commands) policyList() *cobra.Command {
 func (a commands) policyDelete() *cobra.Command {
 	r := &kms.PolicyRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete POLICY", Short: "Delete a managed policy",
-		Long:    "Deletes a managed policy with all of its versions. It must not be attached or used as a boundary.",
+		Long: "Deletes a managed policy with all of its versions. The command fails if the policy is attached to " +
+			"an identity or used as a permissions boundary.",
 		Example: "  lockstep policy delete " + examplePolicyARN})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicy, (*client.Client).DeletePolicy), r,
 		cli.ArgsInto(&r.PolicyARN),

@@ -52,9 +52,10 @@ type signInFlags struct {
 
 func (s *signInFlags) define(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.secretFile, "client-secret-file", "",
-		"`file` with the secret of the console's client, - for standard input; empty: none")
-	cmd.Flags().StringSliceVar(&s.scopes, "scope", nil, "`scopes` that the console asks for besides openid; "+
-		"empty: email, profile and groups if the issuer offers them")
+		"`file` with the OIDC client secret for the web console, or - for standard input; an empty value means no "+
+			"secret")
+	cmd.Flags().StringSliceVar(&s.scopes, "scope", nil, "`scopes` that the web console requests in addition to "+
+		"openid; if empty, the console requests email, profile and groups where the issuer supports them")
 }
 
 func (s *signInFlags) scope() string { return strings.Join(s.scopes, " ") }
@@ -154,15 +155,16 @@ func (a commands) oidcUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace an issuer's keys, CA, client secret or scopes",
 		Long: `Replaces the settings you specify, without interrupting logins. To rotate the
 issuer's keys, keep the old and new keys in one file until the last token signed
-with an old key has expired. Also requires permission to delete and create the
-provider.`,
+with an old key has expired. The command also requires permission to delete and
+create the provider.`,
 		Example: `  lockstep oidc-provider update offline.internal --jwks-file jwks.json
   lockstep oidc-provider update k8s.internal --ca-file ca.pem
   lockstep oidc-provider update offline.internal --jwks-file=
   lockstep oidc-provider update id.example.com --client-secret-file secret.txt --scope email,profile`}
 	cmd.Flags().StringVar(&ca, "ca-file", "",
-		"PEM file of the CA that signed the issuer's TLS certificate; empty: the nodes' system CAs")
-	cmd.Flags().StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach; empty: the keys that the issuer serves")
+		"PEM file of the CA that signed the issuer's TLS certificate; if empty, Lockstep uses the nodes' system CAs")
+	cmd.Flags().StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach; if empty, the "+
+		"nodes fetch the keys from the issuer")
 	var signIn signInFlags
 	signIn.define(cmd)
 	cmd.MarkFlagsOneRequired("ca-file", "jwks-file", "client-secret-file", "scope")
@@ -302,11 +304,13 @@ func (a commands) anchorUpdate() *cobra.Command {
 	var ca string
 	var mappings []string
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace a trust anchor's authorities or its mappings",
-		Long: `Replaces the CA certificates, the mappings or both, without interrupting logins. To rotate a CA, put the old
-and new certificates in one file (they may share a name) until all clients have switched. --map works as in
-'trust-anchor create'. Also requires permission to delete and create the trust anchor.
+		Long: `Replaces the CA certificates, the mappings or both, without interrupting logins.
+To rotate a CA, put the old and new certificates in one file (they may share a
+name) until all clients have switched. --map works as in 'trust-anchor create'.
+The command also requires permission to delete and create the trust anchor.
 
-Credentials already issued by AssumeRole stay valid; 'role revoke-sessions' on the mapped roles ends them.`,
+Credentials already issued by AssumeRole stay valid. To revoke them, run
+'lockstep role revoke-sessions' for each role in the mappings.`,
 		Example: `  lockstep trust-anchor update office --ca-file old-and-new.pem
   lockstep trust-anchor update office --map role=shop,cn=shop-* --map role=till,ou=tills`}
 	cmd.Flags().StringVar(&ca, "ca-file", "", "PEM file of the authority's certificates")
@@ -408,8 +412,9 @@ func (a commands) anchorList() *cobra.Command {
 func (a commands) anchorDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting a certificate authority",
-		Long: `Stops accepting the anchor's certificates. Credentials already issued by AssumeRole stay valid until you run
-'role revoke-sessions' on the mapped roles, or they expire.`,
+		Long: `Stops accepting the anchor's certificates. Credentials already issued by
+AssumeRole stay valid until they expire. To revoke them sooner, run
+'lockstep role revoke-sessions' for each role in the anchor's mappings.`,
 		Example: "  lockstep trust-anchor delete office --wait all"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor),
 		r, cli.ArgsInto(&r.Provider),

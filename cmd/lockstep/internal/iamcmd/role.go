@@ -14,7 +14,8 @@ import (
 func (a commands) role() *cobra.Command {
 	k := roleKind()
 	return cli.Group("role", "Manage roles, their trust and their policies",
-		"A role has no access keys. Whoever its trust policy names can assume it ('lockstep assume-role') and gets\ntemporary credentials.",
+		"A role has no access keys. A principal that is named in the trust policy can assume the role ('lockstep "+
+			"assume-role') and gets\ntemporary credentials.",
 		a.roleCreate(),
 		getCommand(a, k, cli.NewOperation(kms.OpGetRole, (*client.Client).GetRole),
 			func(answer *kms.RoleAnswer) *kms.IdentityEntry { return &answer.Role }),
@@ -36,8 +37,9 @@ func (a commands) roleCreate() *cobra.Command {
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a role",
 		Long: `Creates a role. Its trust policy says who may assume it, and its other policies
 say what it may do. --issuer and --subject generate a trust policy that accepts
-the issuer's tokens for those subjects. Tokens must have one of the provider's
-current audiences. For any other trust policy, use --trust.
+the issuer's tokens for those subjects. The generated policy requires one of the
+audiences (client IDs) that the OIDC provider has when you run this command. For
+any other trust policy, use --trust.
 
 --claim-tag copies a claim into a session tag, which policies can use as
 ${aws:PrincipalTag/TAG}. Name a nested claim with a JSON pointer. A login fails
@@ -102,11 +104,13 @@ longer --token-max-ttl, or --token-periodic.`,
 	o.seconds(&r.SecretIDTTL, "secret-id-ttl", "maximum lifetime of a new secret ID")
 	optional(o, &r.SecretIDUses, f.Int, "secret-id-uses", "maximum number of logins with a new secret ID")
 	o.seconds(&r.TokenTTL, "token-ttl", "lifetime of a new token")
-	o.seconds(&r.TokenMaxTTL, "token-max-ttl", "lifetime with renewals (default --token-ttl)")
+	o.seconds(&r.TokenMaxTTL, "token-max-ttl", "maximum lifetime of a token, including renewals (default --token-ttl)")
 	optional(o, &r.TokenPeriodic, f.Bool, "token-periodic",
-		"each renewal lasts --token-ttl; no maximum lifetime by default")
+		"issue periodic tokens, which are valid for --token-ttl after each renewal and have no maximum lifetime by "+
+			"default")
 	optional(o, &r.TokenUses, f.Int, "token-uses", "number of requests that a token may make")
-	optional(o, &r.AnyAZP, f.Bool, "any-azp", "accept JWTs whose azp is not a client ID of the issuer")
+	optional(o, &r.AnyAZP, f.Bool, "any-azp", "accept JWTs whose azp (authorized party) claim is not a client ID of "+
+		"the issuer")
 	o.seconds(&r.ClockLeeway, "clock-leeway", "allowed clock skew for JWTs (default 5m)")
 	claimTags := claimTagFlag(cmd)
 	cmd.MarkFlagsOneRequired(append(o.names, "claim-tag")...)
@@ -127,9 +131,9 @@ longer --token-max-ttl, or --token-periodic.`,
 func (a commands) roleTrust() *cobra.Command {
 	r := &kms.UpdateAssumeRolePolicyRequest{}
 	cmd := &cobra.Command{Use: "trust NAME [FILE]", Short: "Replace a role's trust policy", Args: cli.Between(1, 2, "NAME", "FILE"),
-		Long: `Replaces a role's trust policy, which defines who may assume it, with the JSON document in FILE or
-on standard input.
-With --issuer and --subject, it writes the policy as 'lockstep role create' does.
+		Long: `Replaces a role's trust policy, which defines who may assume it, with the JSON
+document in FILE or on standard input. With --issuer and --subject, the command
+instead generates a policy that accepts the issuer's tokens for those subjects.
 Existing sessions stay valid; 'lockstep role revoke-sessions' ends them.`,
 		Example: "  lockstep role trust shop trust.json --wait all\n  lockstep role trust shop < trust.json"}
 	var web trustFlags

@@ -95,10 +95,12 @@ func (a commands) secretIDImport() *cobra.Command {
 	r := &kms.ImportSecretIDRequest{}
 	cmd := &cobra.Command{Use: "import NAME [FILE]", Short: "Register an existing secret ID",
 		Args: cli.Between(1, 2, "NAME", "FILE"),
-		Long: `Registers the secret ID in FILE or on standard input. Its lifetime and use count
-restart, so set --ttl and --uses to the time and uses that remain in Vault.
+		Long: `Registers the secret ID in FILE or on standard input. Lockstep counts the secret
+ID's lifetime and uses from the time of the import, so set --ttl and --uses to
+the time and uses that remain in Vault.
 
-From a .env file, the command reads the variable whose name ends in SECRET_ID.`,
+If the input is a .env file, the command reads the variable whose name ends in
+SECRET_ID.`,
 		Example: "  lockstep role secret-id import jenkins /etc/jenkins/secret-id"}
 	limits := secretIDLimits(cmd, &r.Lifetime, &r.Uses)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpImportSecretID, (*client.Client).ImportSecretID), r,
@@ -168,7 +170,8 @@ func (a commands) secretIDList() *cobra.Command {
 func (a commands) secretIDDelete() *cobra.Command {
 	r := &kms.DeleteSecretIDRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete NAME ACCESSOR", Short: "Delete a secret ID",
-		Long:    "Deletes a secret ID. Its tokens remain valid; to revoke them, run 'lockstep role revoke-sessions'.",
+		Long: "Deletes a secret ID. Tokens that were obtained with the secret ID remain valid; to revoke them, " +
+			"run 'lockstep role revoke-sessions'.",
 		Example: "  lockstep role secret-id delete jenkins 5f0c2d1e-7a41-93be-0c55-d2a7e4b19f60"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretID, (*client.Client).DeleteSecretID), r,
 		cli.ArgsInto(&r.Name, &r.Accessor), cli.PrintSentence(func() string { return r.Accessor + " is deleted." }))

@@ -26,9 +26,11 @@ func (a commands) assumeRole() *cobra.Command {
 	o := &assumeOptions{}
 	cmd := &cobra.Command{Use: "assume-role ROLE", Short: "Get temporary credentials for a role",
 		Args: cli.Exactly("ROLE"),
-		Long: `Gets temporary credentials for a role. The role's trust policy must allow you to assume it. Without an identity of
-your own, use the token of an OpenID Connect issuer (--web-identity-token-file). With a client certificate you get the role that
-the certificate is mapped to, and the session has the certificate's serial number as its name.
+		Long: `Gets temporary credentials for a role. The role's trust policy must allow you to
+assume it. If you have no Lockstep credentials, use the token of an OpenID
+Connect issuer (--web-identity-token-file). With a client certificate you get
+the role that the certificate is mapped to, and the session has the
+certificate's serial number as its name.
 
 Session policies (--policy-file, --policy-arn) narrow what the session may do. With --export the credentials are
 printed as lines that a POSIX shell evaluates: eval "$(lockstep assume-role ROLE --session-name NAME --export)".
@@ -66,8 +68,9 @@ func (a commands) getSessionToken() *cobra.Command {
 	var duration time.Duration
 	var f *credentialFormat
 	cmd := &cobra.Command{Use: "get-session-token", Short: "Get temporary credentials with your own permissions", Args: cli.Exactly(),
-		Long: `Gets temporary credentials with your own permissions, so that you need not hand out your access key. They
-cannot manage identities. They expire early if the access key or its user is disabled or deleted.`,
+		Long: `Gets temporary credentials with your own permissions, so that you need not hand
+out your access key. The temporary credentials cannot manage identities. They
+expire early if the access key or its user is disabled or deleted.`,
 		Example: `  lockstep get-session-token --duration 1h --export > session.env`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if r.DurationSeconds, err = flagSeconds(cmd, "duration", duration); err != nil {

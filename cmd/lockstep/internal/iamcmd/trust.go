@@ -110,7 +110,8 @@ func webTrust(p *kms.OIDCProviderEntry, subjects []string) string {
 }
 
 func claimTagFlag(cmd *cobra.Command) *[]string {
-	return cmd.Flags().StringArray("claim-tag", nil, "session tag from a claim, as `TAG=CLAIM`, repeatable (level 5)")
+	return cmd.Flags().StringArray("claim-tag", nil, "copy a token claim into a session tag, as `TAG=CLAIM`; "+
+		"repeatable; requires a cluster that is upgraded to level 5")
 }
 
 // parseClaimTags returns an empty map for a single empty value, which removes all claim tags.

@@ -56,9 +56,10 @@ The output includes a grant token. Pass it with --grant-token to use the grant i
 	cli.Complete(cmd, "operation", kms.GrantOperations)
 	f.StringVar(&r.RetiringPrincipal, "retiring", "", "ARN of a principal that may retire the grant")
 	f.StringVar(&r.Name, "name", "", "grant name; prevents duplicates when the command is repeated")
-	f.StringArrayVar(&equals, "context-equals", nil, "only with exactly this encryption context, NAME=VALUE, repeatable")
+	f.StringArrayVar(&equals, "context-equals", nil, "allow only requests with exactly this encryption context, "+
+		"NAME=VALUE, repeatable")
 	f.StringArrayVar(&subset, "context-subset", nil,
-		"only with an encryption context that includes this pair, NAME=VALUE, repeatable")
+		"allow only requests whose encryption context includes this pair, NAME=VALUE, repeatable")
 	_ = cmd.MarkFlagRequired("grantee")
 	_ = cmd.MarkFlagRequired("operation")
 	cli.GrantTokenVar(cmd, &r.GrantTokens)
@@ -109,8 +110,8 @@ func (a commands) grantRetire() *cobra.Command {
 	r := &kms.RetireGrantRequest{}
 	cmd := cli.Grave(&cobra.Command{
 		Use: "retire", Short: "Retire a grant as its grantee or retiring principal", Args: cobra.NoArgs,
-		Long: "Retires a grant, identified by its token or by the key ARN and grant ID. The retiring principal can " +
-			"do this. So can the grantee, if the grant allows RetireGrant.",
+		Long: "Retires a grant, identified by its token or by the key ARN and grant ID. The grant's retiring " +
+			"principal can run this command. The grantee can also run it if the grant allows RetireGrant.",
 		Example: `  lockstep grant retire --token AQpAM2RhZ...
   lockstep grant retire --key arn:aws:kms:us-east-1:000000000000:key/0b2c... --id 5f0e...`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -24,12 +24,14 @@ func (a commands) list() *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List keys", Args: cobra.NoArgs,
 		Example: "  lockstep key list\n  lockstep key list --limit 10 -o json\n  lockstep key list --unused 90d",
-		Long: `Lists keys with their aliases, state, spec and description. Details that cannot be read are reported
-on standard error. With -o json, only IDs and ARNs are requested, which is faster for many keys.
+		Long: `Lists keys with their aliases, state, spec and description. If a key's details
+cannot be read, the command reports the failure on standard error. With -o json,
+only IDs and ARNs are requested, which is faster for many keys.
 
 --usage and --unused ask every node for the last use of each key. --unused
-leaves out keys that are younger than the period. If a key's usage records may
-be incomplete, --unused reports that key on standard error instead.`}
+leaves out keys that were created during the period that you specify. If a key's
+usage records may be incomplete, --unused reports that key on standard error
+instead of listing it as unused.`}
 	usage := cmd.Flags().Bool("usage", false, "show the last use of each key")
 	unused := cmd.Flags().Duration("unused", 0, "only keys that were not used for this long, such as 90d")
 	d := &keyDetails{keys: map[string]kms.KeyMetadata{}, failures: map[kms.Code]describeFailures{}}

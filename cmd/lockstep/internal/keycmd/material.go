@@ -43,7 +43,8 @@ func (o *importFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.expires, "expires", "", "when the material is deleted: in 30d or 12h, or at 2027-01-31T12:00:00Z (default: never)")
 	f.StringVar(&o.importType, "type", "",
-		"NEW for the next rotation's material, EXISTING to reimport earlier material (default: the cluster decides)")
+		"NEW to import material for the next rotation, or EXISTING to reimport earlier material (default: chosen "+
+			"automatically)")
 	cli.Complete(cmd, "type", []string{"NEW", "EXISTING"})
 	f.StringVar(&o.request.KeyMaterialDescription, "description", "", "description of the material")
 	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: ID that the material must match")
@@ -74,7 +75,7 @@ func (o *importFlags) adviseRepeat(err error) error {
 	if kms.CodeOf(err) != kms.CodeApprovalRequired || o.expires == "" || notATime == nil {
 		return err
 	}
-	return fmt.Errorf("%w. The approval covers an exact time, so repeat the command with --expires %s", err,
+	return fmt.Errorf("%w. The approval covers an exact expiry time, so repeat the command with --expires %s", err,
 		o.request.ValidTo.Format(time.RFC3339))
 }
 
@@ -111,8 +112,9 @@ func (a commands) importMaterial() *cobra.Command {
 and imports it. FILE holds the bytes of a symmetric key (32 of them for
 SYMMETRIC_DEFAULT), or a private key in PEM, DER, OpenSSH format or JWK; "-" is
 standard input. For other forms, and for keys with a passphrase, the error
-message shows how to import the file. Keep the material: if it expires or is
-deleted, only you can bring it back.
+message shows how to import the file. Keep your own copy of the material. If the
+imported material expires or is deleted, you must import it again to use the
+key.
 
 If the material is on an offline machine, use 'lockstep key import-parameters' and
 'lockstep key import-material' instead.
@@ -249,10 +251,11 @@ func (a commands) importWrapped() *cobra.Command {
 func (a commands) deleteMaterial() *cobra.Command {
 	r := &kms.DeleteImportedKeyMaterialRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete-material KEY",
-		Short: "Delete imported material; the key waits for another import",
-		Long: `Deletes imported material at once. The key cannot be used until the same material is imported
-again. The command names the secrets that depend on the key, if you may list them. To see them beforehand, run
-'lockstep secret list --key KEY'.
+		Short: "Delete imported material, making the key unusable",
+		Long: `Deletes imported material at once. The key cannot be used until the same
+material is imported again. If you have permission to list secrets, the output
+shows the secrets that are encrypted under the key. To see those secrets
+beforehand, run 'lockstep secret list --key KEY'.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep key delete-material alias/ours --wait all"})

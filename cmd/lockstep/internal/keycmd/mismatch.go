@@ -92,8 +92,9 @@ func textWarning(k keyFile) string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("The file looks like %s, and was NOT decoded: the key is its %d bytes, including any line "+
-		"ending. To use the decoded bytes, create a new key, and import the output of '%s' into that key.",
+	return fmt.Sprintf("The file looks like %s, and was NOT decoded: the key material is the file's %d bytes, "+
+		"including any line ending. To use the decoded bytes, create a new key, and import the output of '%s' into "+
+		"that key.",
 		form, len(k.material), remedy)
 }
 

@@ -38,7 +38,8 @@ func (a commands) rotationEnable() *cobra.Command {
 	var period int
 	cmd := &cobra.Command{Use: "enable KEY", Short: "Turn automatic rotation on",
 		Example: "  lockstep key rotation enable alias/app\n  lockstep key rotation enable alias/app --period 90"}
-	cmd.Flags().IntVar(&period, "period", 0, "days between two rotations, 90 to 2560 (default: as before, or 365)")
+	cmd.Flags().IntVar(&period, "period", 0, "days between two rotations, 90 to 2560 (default: the key's previous "+
+		"period, or 365 if none was set)")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpEnableKeyRotation, (*client.Client).EnableKeyRotation), r,
 		func(args []string) error {
 			r.KeyID = args[0]

@@ -15,12 +15,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const storeHelp = `A key in an external key store encrypts twice: in the cluster, and with a key in your HSM or key
-manager, which nodes reach through its XKS proxy. Create a key store, connect it, and then create keys in it with
+const storeHelp = `With an external key store, data is protected by two layers of encryption. One
+layer uses key material in the cluster. The other uses a key in your HSM or key
+manager. The nodes reach that system through an external key store (XKS) proxy.
+Create a key store, connect it, and then create keys in it with
 'lockstep key create --custom-key-store-id ID --xks-key-id ID'.
 
-The nodes' setting key_store_hosts must allow the proxy's address. AWS CloudHSM and VPC endpoint services are not
-supported.`
+The key_store_hosts setting in each node's configuration must allow the proxy's
+address. AWS CloudHSM and VPC endpoint services are not supported.`
 
 func (a commands) store() *cobra.Command {
 	return cli.Group("custom-key-store", "Manage external key stores backed by an HSM", storeHelp,
@@ -29,7 +31,7 @@ func (a commands) store() *cobra.Command {
 			(*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore")),
 		a.singleStoreCommand("connect", "Check a key store's proxy, and make its keys available", "connected",
 			connectStore, "ConnectCustomKeyStore"),
-		cli.Grave(a.singleStoreCommand("disconnect", "Make a key store's keys unavailable; nothing is lost",
+		cli.Grave(a.singleStoreCommand("disconnect", "Make a key store's keys unavailable until you reconnect it",
 			"disconnected",
 			(*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore")))
 }
@@ -151,8 +153,9 @@ func (a commands) storeUpdate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "update KEY-STORE-ID", Short: "Change a key store", Args: cli.Exactly("KEY-STORE-ID"),
 		Long: `Change the name, address or credential of a key store. The new settings are
-tested against the proxy first, and must give access to the same external keys.
-Before you change the endpoint, disconnect the key store.`,
+tested against the proxy before they are saved, and must give access to the same
+external keys as the old settings. Before you change the endpoint, disconnect
+the key store.`,
 		Example: "  lockstep custom-key-store update cks-1234567890abcdef0 --name other",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := b.readSecrets(a); err != nil {

@@ -110,7 +110,7 @@ func (a commands) listUsage(ctx context.Context, unused time.Duration) error {
 		return err
 	}
 	if len(l.Uncertain) > 0 {
-		a.Say("These keys are not listed, and may still be in use:")
+		a.Say("These keys are not listed as unused, because they may still be in use:")
 	}
 	for _, id := range slices.Sorted(maps.Keys(l.Uncertain)) {
 		fmt.Fprintf(a.Err, "  %s  %s\n", cli.Cell(id), l.Uncertain[id])
@@ -120,8 +120,8 @@ func (a commands) listUsage(ctx context.Context, unused time.Duration) error {
 			"release 5). Check 'lockstep status' and try again.", l.SilentNodes))
 	}
 	if len(l.Keys) > 0 {
-		a.Say("Uses can be missing after a node crash, or a restore or merge of a backup. Stored data may still need " +
-			"an unused key, so disable the key for a trial period before you delete it.")
+		a.Say("Usage records can be incomplete after a node crashes, or after a backup is restored or merged. Stored " +
+			"data may still need an unused key, so disable the key for a trial period before you delete it.")
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ import (
 const collectHelp = `
 
 With --collect, each share holder runs the same command with their own share, at any
-node. The last share completes the operation, and its holder gets the result.`
+node. The operation runs as soon as enough shares have been submitted.
+The person who submits the last share gets the result.`
 
 // Collector obtains the key shares for a ceremony command. By default one person enters all shares. With
 // --collect, each holder runs the command and submits one share, and the cluster collects them.
@@ -37,10 +38,10 @@ type Collector struct {
 // because it extends the annotation that cli.Calls sets.
 func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
-	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit only your own share; the last share completes "+
-		"the operation")
-	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the operation that --collect would approve; asks for "+
-		"your share, but does not count it")
+	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit only your own key share; the operation runs when "+
+		"enough holders have submitted their shares")
+	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the operation that --collect would approve, without "+
+		"approving it; you must still enter your key share")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

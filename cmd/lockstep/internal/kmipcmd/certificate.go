@@ -53,7 +53,8 @@ func toDER(raw []byte, kind string) (der []byte, _ error) {
 		clear(block.Bytes)
 	}
 	if err == nil && der == nil {
-		err = fmt.Errorf("has no %s: --csr takes a signing request, and --cert a certificate", strings.ToLower(kind))
+		err = fmt.Errorf("has no %s: --csr takes a signing request, and --cert takes a "+
+			"certificate", strings.ToLower(kind))
 	}
 	return der, err
 }

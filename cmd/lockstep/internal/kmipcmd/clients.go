@@ -27,9 +27,9 @@ also needs the permission kmip:ListClients.`
 func (a commands) create() *cobra.Command {
 	r := &kms.CreateKMIPClientRequest{}
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a client, and write its certificate",
-		Long: `Creates a user that may store, fetch and destroy the objects of one scope. A
-scope is a named set of objects. Give each system its own scope, but use one
-scope for all members of a database cluster.` + filesHelp,
+		Long: `Creates a KMIP client, which is a user that may store, fetch and destroy the
+objects of one scope. A scope is a named set of objects. Give each system its
+own scope, but use one scope for all members of a database cluster.` + filesHelp,
 		Example: "  lockstep kmip client create orders-db --scope orders --out orders-db"}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", "a name for the set of objects that the client sees")
 	_ = cmd.MarkFlagRequired("scope") // The flag exists.
@@ -52,12 +52,14 @@ remain valid and the nodes warn about their expiry.` + filesHelp,
 func (a commands) revoke() *cobra.Command {
 	r := &kms.RevokeKMIPClientRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "revoke NAME", Short: "Revoke a client's certificates",
-		Long: `Revokes a client's certificates, even on open connections. --keep leaves one
-certificate valid, and the command warns if that certificate has no recorded
-use.`,
+		Long: `Revokes a client's certificates. The revocation also applies to connections that
+are already open. To leave one certificate valid, specify it with --keep. The
+command warns you if there is no record that the client has used that
+certificate.`,
 		Example: "  lockstep kmip client revoke orders-db --keep 3f9a1c07be52\n" +
 			"  lockstep kmip client revoke orders-db"})
-	cmd.Flags().StringVar(&r.Keep, "keep", "", "certificate to keep, as printed by 'renew' and 'list'")
+	cmd.Flags().StringVar(&r.Keep, "keep", "", "certificate to keep, as printed by 'kmip client renew' and 'kmip "+
+		"client list'")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeKMIPClient, a.revokeAndCheck), r,
 		cli.ArgsInto(&r.Name), func(w io.Writer, c *kms.KMIPClientEntry) { printClients(w, *c) })
 }
@@ -81,16 +83,17 @@ func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.R
 	case all.SilentNodes > 0:
 		doubt = " (" + text.Count(all.SilentNodes, "node") + " did not respond)"
 	}
-	a.Remark(fmt.Sprintf("Warning: the kept certificate has no known use%s. If client %s still has an old "+
-		"certificate, it is locked out. Install the kept certificate, or register the old one again: 'lockstep kmip "+
-		"client renew %[2]s --cert FILE --out DIR'.", doubt, entry.Name))
+	a.Remark(fmt.Sprintf("Warning: the kept certificate has no known use%s. If client %s still uses a revoked "+
+		"certificate, the client is locked out. Install the kept certificate, or register the old one again: "+
+		"'lockstep kmip client renew %[2]s --cert FILE --out DIR'.", doubt, entry.Name))
 	return entry, nil
 }
 
 func (a commands) listClients() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the clients, and when their certificates expire",
 		Example: "  lockstep kmip client list\n  lockstep kmip client list --usage"}
-	usage := cmd.Flags().Bool("usage", false, "show each certificate's last use and last refusal")
+	usage := cmd.Flags().Bool("usage", false, "show the times of each certificate's latest use and latest refused "+
+		"request")
 	list := cli.NewOperation(kms.OpListKMIPClients, cli.NoRequest((*client.Client).ListKMIPClients))
 	return cli.Command(a.App, cmd, list, &kms.Empty{}, cli.ArgsInto(),
 		func(w io.Writer, all *kms.ListKMIPClientsAnswer) {

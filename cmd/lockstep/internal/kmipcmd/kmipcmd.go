@@ -24,8 +24,9 @@ func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	clients := cli.Group("client", "Manage the certificates of KMIP clients",
 		`A client is a user that authenticates with certificates and can access the
-objects of one scope (a named set of objects). 'lockstep user delete NAME'
-removes a revoked client, and leaves the objects.`,
+objects of one scope (a named set of objects). To remove a client, revoke its
+certificates and then run 'lockstep user delete NAME'. The objects in its scope
+are not deleted.`,
 		a.create(), a.renew(), a.revoke(), a.listClients())
 	return a.ClientFlags(cli.Group("kmip", "Manage KMIP keys for databases, storage and hypervisors",
 		`Databases, storage systems and hypervisors store and fetch their keys over KMIP,
@@ -37,9 +38,10 @@ shows an object's value.`,
 func (a commands) list() *cobra.Command {
 	r := &kms.ListObjectsRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List the objects, and who last fetched each",
-		Long: `Lists the objects by scope, oldest first, including destroyed objects that can
-still be restored. Many products fetch a key only when they start, so an old
-fetch does not mean that the key is unused.`,
+		Long: `Lists the KMIP objects by scope (a named set of objects), oldest first,
+including destroyed objects that can still be restored. Many products fetch a
+key only when they start, so a key that was last fetched long ago may still be
+in use.`,
 		Example: "  lockstep kmip list\n  lockstep kmip list --scope orders"}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", "list only this scope")
 	silent := 0
@@ -109,10 +111,11 @@ const exampleID = "6f1c2a9e-3b7d-4e58-9a04-c2d81f5b7e36"
 func (a commands) createObject() *cobra.Command {
 	r := &kms.GenerateObjectRequest{}
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a key for a product that cannot create its own",
-		Long: `Creates an active AES-256 key, which the clients of the scope can fetch and use
-for encryption and decryption. Configure the product with the key's name or ID.`,
+		Long: `Creates an active AES-256 key in a scope (a named set of KMIP objects). The
+scope's KMIP clients can fetch the key and use it for encryption and decryption.
+Configure the product that needs the key with the key's name or ID.`,
 		Example: "  lockstep kmip create photos --scope ceph"}
-	cmd.Flags().StringVar(&r.Scope, "scope", "", "the scope of the product's client")
+	cmd.Flags().StringVar(&r.Scope, "scope", "", "scope of the KMIP client that will use the key")
 	_ = cmd.MarkFlagRequired("scope") // The flag exists.
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGenerateObject, a.generateAndCheck), r,
 		cli.ArgsInto(&r.Name), printObject)
@@ -136,9 +139,10 @@ func (a commands) generateAndCheck(c *client.Client, ctx context.Context, r *kms
 func (a commands) revokeObject() *cobra.Command {
 	r := &kms.DeactivateObjectRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "revoke ID", Short: "Mark an object as deactivated or compromised",
-		Long: `Revokes an object. It no longer encrypts, and products that check its state,
-such as MongoDB, shut down. Clients can still fetch it and decrypt with it: to
-stop that, use 'lockstep kmip client revoke'.`,
+		Long: `Revokes a KMIP object, so that it can no longer be used for encryption. Products
+that check the object's state, such as MongoDB, shut down. Clients can still
+fetch the object and decrypt with it. To block a client completely, use
+'lockstep kmip client revoke'.`,
 		Example: "  lockstep kmip revoke " + exampleID})
 	cmd.Flags().BoolVar(&r.Compromised, "compromised", false, "record that the value may have been disclosed")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeactivateObject, (*client.Client).DeactivateObject), r,
@@ -149,11 +153,13 @@ func (a commands) restore() *cobra.Command {
 	r := &kms.RestoreObjectRequest{}
 	cmd := &cobra.Command{Use: "restore ID", Short: "Restore an object that a client has destroyed",
 		Long: `Restores an object within 30 days of its destruction, with its previous ID, name
-and state. After 30 days, you can recover it only from a backup. When a node
-rejoins after a failover or recovery, the cluster can hide objects that were
-destroyed on that node. You can restore those objects at any time.`,
+and state. After 30 days, you can recover it only from a backup. There is one
+exception to the 30-day limit. When a node rejoins after a failover or recovery,
+objects that were destroyed only on that node can be hidden from clients instead
+of being destroyed in the cluster. You can restore these hidden objects at any
+time.`,
 		Example: "  lockstep kmip restore " + exampleID}
-	cmd.Flags().BoolVar(&r.Active, "active", false, "also reactivate the object, which MongoDB requires")
+	cmd.Flags().BoolVar(&r.Active, "active", false, "also reactivate the object; MongoDB requires an active key")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRestoreObject, (*client.Client).RestoreObject), r,
 		cli.ArgsInto(&r.ObjectID), printObject)
 }
@@ -161,8 +167,9 @@ destroyed on that node. You can restore those objects at any time.`,
 func (a commands) rename() *cobra.Command {
 	r := &kms.RenameObjectRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "rename ID NAME", Short: "Rename an object",
-		Long: `Renames an object, for example to free its name for one that you restore.
-A product that looks for its key by the old name no longer finds this object.`,
+		Long: `Renames an object, for example so that you can restore a destroyed object that
+had the same name. A product that looks for its key by the old name no longer
+finds this object.`,
 		Example: "  lockstep kmip rename " + exampleID + " orders-old"})
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRenameObject, (*client.Client).RenameObject), r,
 		cli.ArgsInto(&r.ObjectID, &r.Name), printObject)

@@ -34,14 +34,15 @@ type migrated struct {
 func Migrate(a *cli.App) *cobra.Command {
 	m := &migration{}
 	cmd := &cobra.Command{Use: "kmip [ID...]", Short: "Copy objects from another KMIP server, with their IDs",
-		Long: `Copies the objects that one client sees at another KMIP server into the scope of
-a Lockstep client. The objects keep their IDs, attributes and states. Each copy
-is read back to verify it. If you specify IDs, only those objects are copied.
-The other server is not changed.
+		Long: `Copies objects from another KMIP server to Lockstep. The command reads the
+objects that one client can access on that server, and stores them in the scope
+(the set of objects) of a Lockstep KMIP client. The objects keep their IDs,
+attributes and states. Each copy is read back to verify it. If you specify IDs,
+only those objects are copied. The other server is not changed.
 
 The --from-client and --to-client folders must each contain ca.pem, cert.pem and
 key.pem. No other credentials are used. You can repeat the command. It exits
-with 1 if anything was not copied.`,
+with status 1 if anything was not copied.`,
 		Example: "  lockstep migrate kmip --from old.example.com --from-client old \\\n" +
 			"    --to kms.example.com --to-client orders-db",
 		Args: cobra.ArbitraryArgs,

@@ -64,7 +64,7 @@ func (p *peer) connect(ctx context.Context) error {
 		// The certificates of many KMIP servers name no host. One that is itself in ca.pem needs no name.
 		pinned, with := unverified.UnverifiedCertificates[0], roots.Clone()
 		if with.AddCert(pinned); !with.Equal(roots) {
-			return fmt.Errorf("%s: %w; to trust that server, add its own certificate to ca.pem in %s", p.addr, err,
+			return fmt.Errorf("%s: %w; to trust that server, add the server's certificate to ca.pem in %s", p.addr, err,
 				p.dir)
 		}
 		config.InsecureSkipVerify = true
@@ -78,7 +78,7 @@ func (p *peer) connect(ctx context.Context) error {
 	}
 	if err != nil && strings.Contains(err.Error(), "handshake failure") { // crypto/tls does not export its alerts.
 		return fmt.Errorf("%s: %w; the server refused the client's certificate, or offers no strong cipher suite (a "+
-			"PyKMIP server needs an ECDSA certificate for that)", p.addr, err)
+			"PyKMIP server needs an ECDSA certificate to offer one)", p.addr, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", p.addr, err)

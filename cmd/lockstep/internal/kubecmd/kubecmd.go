@@ -39,8 +39,8 @@ func Command(a *cli.App) *cobra.Command {
 	var socket, key, credentials string
 	cmd := &cobra.Command{Use: "kubernetes --socket PATH --key KEY", Short: "Run the KMS v2 plugin for a Kubernetes API server", Args: cli.Exactly(),
 		Long: `Serves the Kubernetes KMS v2 API on a Unix socket until it is stopped. Run one
-plugin next to each API server. It needs kms:Encrypt and kms:Decrypt on a
-symmetric key.
+plugin next to each API server. The plugin needs kms:Encrypt and kms:Decrypt on
+a symmetric key.
 
 List all nodes in LOCKSTEP_ADDR: if one is slow or down, the plugin tries the
 next before the call times out. The credentials file and certificates are read

@@ -21,8 +21,11 @@ func (n *nodePool) tryOrder(ctx context.Context, cfg client.Config) ([]string, e
 	o := n.siteOrder.Load()
 	if o == nil || o.site != cfg.Site || !slices.Equal(o.addrs, cfg.Addrs) {
 		c, err := client.New(client.Config{Addrs: cfg.Addrs, Site: cfg.Site, UserAgent: cfg.UserAgent,
-			OnLeftBehind: func(addrs []string) { n.log.Warn("not using nodes that were left behind", "addrs", addrs) },
-			HTTP:         &http.Client{Transport: healthTransport{n}, CheckRedirect: refuseRedirect}})
+			OnLeftBehind: func(addrs []string) {
+				n.log.Warn("not using nodes that were left behind by a "+
+					"failover", "addrs", addrs)
+			},
+			HTTP: &http.Client{Transport: healthTransport{n}, CheckRedirect: refuseRedirect}})
 		if err != nil {
 			return nil, err
 		}

@@ -44,8 +44,10 @@ expires, and the audit log shows them under your name. Credentials in the
 environment override a login. 'lockstep credentials' passes the session to AWS
 and Vault clients.
 
-ROLE is a name or an ARN; the default is the profile's role. Over SSH, the
-browser shows a code for you to paste. BROWSER names the program to open.`,
+ROLE is a name or an ARN; the default is the profile's role. If you run the
+command over SSH, open the printed address in your local browser, and paste the
+code that the browser shows into the terminal. The BROWSER environment variable
+selects the browser to open.`,
 		Example: `  lockstep login admin
   lockstep login reader --profile prod --duration 1h
   lockstep login admin --account 111122223333 --paste`,
@@ -241,8 +243,9 @@ func (a commands) credentials() *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		Long: `Prints the credentials that 'lockstep login' stored for the role, or by default
 for your latest login. The command does not prompt or contact the cluster, and
-fails if you are not logged in. In ~/.aws/config, name the profile, so that the
-session is never sent to another cluster:
+fails if you are not logged in. When you use this command in ~/.aws/config,
+select the Lockstep profile with --profile. Otherwise, an AWS client could send
+one cluster's credentials to another cluster. For example:
 
   credential_process = lockstep credentials --profile prod --credential-process`,
 		Example: `  lockstep credentials admin --profile prod --credential-process
@@ -270,7 +273,7 @@ session is never sent to another cluster:
 		}}
 	f := cmd.Flags()
 	f.BoolVar(&process, "credential-process", false, "print JSON for the credential_process setting of AWS clients")
-	f.BoolVar(&export, "export", false, "print lines for eval, with AWS_* variables")
+	f.BoolVar(&export, "export", false, "print shell export commands that set the AWS_* variables")
 	f.BoolVar(&token, "token", false, "print the token, for VAULT_TOKEN or a bearer header")
 	cmd.MarkFlagsMutuallyExclusive("credential-process", "export", "token")
 	return a.OutputFlag(a.ClusterFlags(cmd))

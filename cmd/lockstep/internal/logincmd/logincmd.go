@@ -31,7 +31,8 @@ type caller struct {
 
 func (a commands) whoami() *cobra.Command {
 	cmd := &cobra.Command{Use: "whoami", Short: "Show your identity, and where it comes from", Args: cobra.NoArgs,
-		Long: `Asks the cluster who you are. The identity comes from the first of these:
+		Long: `Asks the cluster who you are. The identity comes from the first of these sources
+that is set:
 
   LOCKSTEP_SESSION_TOKEN
   LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY

@@ -20,8 +20,9 @@ func (a commands) logout() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{Use: "logout", Short: "Log out of this cluster", Args: cobra.NoArgs,
 		Long: `Deletes the logins for this profile and cluster from this machine, and revokes
-their sessions, so that exported copies stop working too. If the cluster cannot
-be reached, the logins are still deleted, and the exit status is 1.`,
+their sessions, so that exported copies of the credentials stop working too. If
+the cluster cannot be reached, the logins are still deleted, and the exit status
+is 1.`,
 		Example: "  lockstep logout\n  lockstep logout --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.CheckOutput(); err != nil {
@@ -81,7 +82,7 @@ func (a commands) revoke(ctx context.Context, l profile.Login, session kms.Sessi
 	if err == nil || kms.CodeOf(err) == kms.CodeUnauthenticated {
 		return nil
 	}
-	return fmt.Errorf("the login for %s was deleted locally but not revoked, so a copy of it works until %s, unless "+
-		"an administrator revokes the role's sessions: %w",
+	return fmt.Errorf("the login for %s was deleted locally but not revoked, so a copy of its credentials works "+
+		"until %s, unless an administrator revokes the role's sessions: %w",
 		l.Asked.Name, l.Session.Expiration.Format(time.RFC3339), err)
 }

@@ -27,8 +27,9 @@ state. AWS does not export key material, so the new keys have new material.
 Migrate ciphertexts with 'lockstep migrate aws re-encrypt'. Nothing at AWS is
 changed.
 
-You can safely run the command again. It completes unfinished keys and leaves
-the rest alone. The exit status is 1 if a key has problems.
+You can safely run the command again. It finishes migrating any partly migrated
+keys, and does not change keys that are already migrated. The exit status is 1
+if a problem is reported for any key.
 
 The command connects to AWS with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and
 AWS_REGION. It also uses AWS_SESSION_TOKEN, AWS_ENDPOINT_URL_KMS and
@@ -39,7 +40,8 @@ AWS_CA_BUNDLE if they are set.`,
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "migrate only this AWS key (ID, ARN or alias); repeatable")
 	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "read and report, but create nothing")
 	cmd.Flags().BoolVar(&m.useDefaultPolicy, "default-policy", false,
-		"with --key: drop the key's policy, Deny statements included")
+		"use the default key policy instead of the AWS key's policy, whose Deny statements then no longer apply; "+
+			"requires --key")
 	cmd.AddCommand(a.awsReEncrypt())
 	return cli.Calls(cmd, kms.OpGetCallerIdentity.Name, kms.OpGetResources.Name, kms.OpDescribeKey.Name, kms.OpCreateKey.Name, kms.OpReplicateKey.Name,
 		kms.OpGetKeyRotationStatus.Name, kms.OpEnableKeyRotation.Name, kms.OpCreateGrant.Name, kms.OpDisableKey.Name,

@@ -87,7 +87,7 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 	if o.KeyID == "" {
 		if strings.Contains(strings.ToLower(string(request.Policy)), "kms:resourcealiases") &&
 			len(m.missingAliases(ctx, o)) < len(o.Aliases) {
-			return errors.New("its policy depends on its aliases")
+			return errors.New("its policy depends on its aliases, and at least one of them cannot be migrated")
 		}
 		if known.stage = stageCreated; k.KeyState == kms.StateDisabled {
 			known.stage = stageCreatedDisabled
@@ -150,7 +150,8 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 	switch {
 	case o.KeyID != "": // The existing copy got its policy when it was created.
 	case m.useDefaultPolicy:
-		o.addNote("it has the default key policy instead of its own, whose Deny statements no longer apply")
+		o.addNote("it has the default key policy instead of its AWS policy, so the AWS policy's Deny statements no " +
+			"longer apply")
 	default:
 		r.Policy, err = access.translatePolicy(k.policy)
 	}

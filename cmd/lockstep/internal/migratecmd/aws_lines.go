@@ -139,7 +139,8 @@ func (e *awsReEncryption) reEncryptLines(ctx context.Context, name string) error
 		}
 	}
 	if failed > 0 {
-		return errors.Join(fmt.Errorf(`%d of %s %s not re-encrypted: see the "migration_error" of each`, failed,
+		return errors.Join(fmt.Errorf(`%d of %s %s not re-encrypted: see the "migration_error" field of each failed `+
+			`line`, failed,
 			text.Count(len(rows), "line"), text.Plural(failed, "was", "were")), fatal)
 	}
 	return nil

@@ -48,9 +48,10 @@ pass through this process's memory only.
 Each FILE holds one ciphertext, raw or in base64. The result goes to FILE.new in
 the same form. No file is overwritten.
 
---lines reads one JSON object per line, with "ciphertext" in base64 and optionally
-"encryption_context". It prints each with "new_ciphertext" and "new_key_id"
-added, or with "migration_error". Feed the output back in to retry the failures.`,
+--lines reads one JSON object per line, with "ciphertext" in base64 and
+optionally "encryption_context". The command prints each object with
+"new_ciphertext" and "new_key_id" added, or with "migration_error" if
+re-encryption failed. To retry the failures, pass that output to --lines.`,
 		Example: "  lockstep migrate aws re-encrypt --context app=shop *.key\n  lockstep migrate aws re-encrypt --lines rows.jsonl > moved.jsonl",
 		RunE: func(cmd *cobra.Command, files []string) (err error) {
 			if (lines == "") == (len(files) == 0) {

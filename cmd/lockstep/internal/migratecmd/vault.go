@@ -80,21 +80,22 @@ exportable in Vault, and --by selects how they are transferred:
   export   in plaintext through this machine
   backup   in plaintext, with retired versions; requires allow_plaintext_backup
 
-Run the command again after an interruption or a change in Vault. It updates the
-copies that have not been modified in Lockstep. A value that was removed from
-Vault is soft-deleted in Lockstep, but never destroyed. The exit status is 1 if
-something could not be migrated, or if a copy differs from Vault.
+Run the command again after an interruption or a change in Vault. Each run
+updates the keys and secrets that were copied earlier, unless they have since
+been modified in Lockstep. A value that was removed from Vault is soft-deleted
+in Lockstep, but never destroyed. The exit status is 1 if something could not be
+migrated, or if a copy differs from Vault.
 
 The following are reported, but do not change the exit status:
 
 - other types of secrets engine
-- HMAC keys, without --hmac
+- HMAC keys that are not copied because you omitted --hmac
 - retired versions (below min_decryption_version) and soft-deleted versions
 - key rotation schedules and deletion_allowed
-- the greater length of new ciphertexts
-- policies and roles, without --draft
-- missing roles, secret IDs and namespaces, without --verify
-- items that you lack permission to read or copy, without --only or --verify`,
+- that Lockstep ciphertexts are longer than Vault ciphertexts
+- policies and roles, unless you specify --draft
+- missing roles, secret IDs and namespaces, unless you specify --verify
+- items that you may not read or copy, unless you specify --only or --verify`,
 		Example: `  lockstep migrate vault --dry-run --draft access.sh
   lockstep migrate vault
   lockstep migrate vault --verify
@@ -107,7 +108,8 @@ The following are reported, but do not change the exit status:
 			case o.accepted != nil && !o.verify:
 				return cli.UsageErrorf("--accept needs --verify")
 			case live && o.copyRetiredVersions && o.exportMethod != vaultByBackup:
-				return cli.UsageErrorf("only a backup has retired versions: add --by backup")
+				return cli.UsageErrorf("only a backup has retired versions (below min_decryption_version): add --by " +
+					"backup")
 			}
 			keysOnly := len(names) > 0 || len(o.files) > 0 || o.prefix != "" || cmd.Flags().Changed("mount")
 			if keysOnly && (o.only != nil || o.draftFile != "") {
@@ -121,24 +123,27 @@ The following are reported, but do not change the exit status:
 	f := cmd.Flags()
 	f.StringVar(&o.addr, "from", "", "Vault's `URL` (default $VAULT_ADDR)")
 	f.StringArrayVar(&o.only, "only", nil, "copy only this `path`: a mount, folder, entry or key; repeatable")
-	f.StringVar(&o.draftFile, "draft", "", "write the policies and roles to this new `file`, as a script")
+	f.StringVar(&o.draftFile, "draft", "", "write a shell script to this new `file`; the script recreates the Vault "+
+		"policies and roles in Lockstep")
 	f.StringVar(&o.mount, "mount", "transit", "copy the keys from the transit engine at this `path`")
 	f.StringVar(&o.exportMethod, "by", vaultByWrapping, "`way` to transfer keys: wrapped, export or backup")
-	f.StringArrayVar(&o.files, "file", nil, "a saved backup or export (`file`); repeatable")
-	f.StringVar(&o.prefix, "prefix", "", "put this `text` before each name")
-	f.StringSliceVar(&o.rsaDecryptKeys, "rsa-decrypt", nil, "`names` of RSA keys that decrypt in the REST and AWS APIs")
-	f.StringSliceVar(&o.rsaSignKeys, "rsa-sign", nil, "`names` of RSA keys that sign in the REST and AWS APIs (the "+
-		"default)")
+	f.StringArrayVar(&o.files, "file", nil, "`file` with a saved backup or export of a transit key; repeatable")
+	f.StringVar(&o.prefix, "prefix", "", "put this `text` before each key's name in Lockstep")
+	f.StringSliceVar(&o.rsaDecryptKeys, "rsa-decrypt", nil, "`names` of RSA keys to use for decryption instead of "+
+		"signing in the REST and AWS APIs")
+	f.StringSliceVar(&o.rsaSignKeys, "rsa-sign", nil, "`names` of RSA keys to use for signing in the REST and AWS "+
+		"APIs (the default)")
 	f.BoolVar(&o.copyHMACKeys, "hmac", false,
-		"with --by wrapped, also copy HMAC keys, in plaintext; with other methods, also store each HMAC key as a "+
-			"separate key, NAME-hmac")
+		"with --by wrapped, also copy each transit key's HMAC keys, which pass through this machine in plaintext; "+
+			"with other methods, also store each HMAC key as a separate key named NAME-hmac")
 	f.BoolVar(&o.noVersionKeys, "no-version-keys", false,
-		"do not create separate keys (NAME-vN) for older versions of signing, RSA and HMAC keys; applies from "+
-			"cluster level 3")
+		"do not create separate keys (NAME-vN) for older versions of signing, RSA and HMAC keys; applies only if the "+
+			"cluster is upgraded to level 3 or later")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
 	f.BoolVar(&o.verify, "verify", false, "compare keys, secrets and access; change nothing")
-	f.StringSliceVar(&o.accepted, "accept", nil, "with --verify, accept the differences with these `IDs`")
+	f.StringSliceVar(&o.accepted, "accept", nil, "with --verify, do not fail on the differences that have these "+
+		"`IDs` in the report")
 	for _, other := range []string{"dry-run", "draft", "file"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", other)
 	}

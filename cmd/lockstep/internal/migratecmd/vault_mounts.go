@@ -251,13 +251,13 @@ func (r *vaultRun) followRemovedMounts(ctx context.Context, theirs map[string]va
 // adviseOnSecrets says what the cluster's level and settings mean for the secrets of this run.
 func (r *vaultRun) adviseOnSecrets(ctx context.Context) {
 	if !r.level.follows() {
-		r.report.addWarning("Below cluster level 4, entries that were removed or replaced in Vault are only " +
-			"reported, and a dry run does not check names and limits.")
+		r.report.addWarning("Until the cluster is upgraded to level 4, entries that were removed or replaced in " +
+			"Vault are only reported, and a dry run does not check names and limits.")
 		return
 	}
 	a, err := r.cluster.GetSetting(ctx, &kms.SettingRequest{Name: kms.SettingRequireMounts})
 	if err != nil || a.Value != "true" { // Only operators may read the setting.
-		r.report.addNote("Vault refuses a write to a mistyped mount. To do the same in Lockstep, for all accounts: " +
-			"'lockstep setting put require_mounts true'")
+		r.report.addNote("Vault refuses a write to a mistyped mount. To make Lockstep refuse such writes in all " +
+			"accounts, run: 'lockstep setting put require_mounts true'")
 	}
 }

@@ -70,8 +70,8 @@ func (m *vaultMigration) move(ctx context.Context, o *vaultOutcome) error {
 		return err
 	}
 	if slices.Contains(m.rsaSignKeys, k.Name) && slices.Contains(m.rsaDecryptKeys, k.Name) {
-		return errors.New("list the key in either --rsa-sign or --rsa-decrypt, not both: the Vault API allows both " +
-			"operations in either case")
+		return errors.New("list the key in either --rsa-sign or --rsa-decrypt, not both: with either flag, the key " +
+			"can both sign and decrypt through the Vault API")
 	}
 	if err := m.checkLevel(ctx, k, o); err != nil {
 		return err
@@ -189,10 +189,11 @@ func (m *vaultMigration) warnOfMissingHMACKeys(k *vaultKey, o *vaultOutcome) {
 	switch {
 	case k.Type == vaultHMAC:
 	case m.verify:
-		o.addWarning("NO HMACS unless a run has copied the HMAC keys beside each version. --verify cannot check for " +
-			"these keys. If applications use HMACs, make the last run with --hmac.")
+		o.addWarning("NO HMACS unless an earlier run has copied the HMAC key that Vault stores with each key " +
+			"version. --verify cannot check for these keys. If applications use HMACs, make the last run with --hmac.")
 	case !m.level.hasWholeKeys():
-		o.addWarning(vaultNoHMACs + "If applications use HMACs, run the command again at cluster level 3.")
+		o.addWarning(vaultNoHMACs + "If applications use HMACs, run the command again after the upgrade to cluster " +
+			"level 3.")
 	case m.server == nil && k.HMAC == nil:
 		o.addWarning(vaultNoHMACs + "A saved export lacks the HMAC keys. If applications use HMACs, migrate a saved " +
 			"backup.")

@@ -97,8 +97,8 @@ func (r *vaultReport) conclude(o vaultOptions) {
 		}
 	}
 	if removed != nil {
-		r.addNote("The migration hides the versions that Vault has removed, and 'lockstep secret undelete' "+
-			"restores them: %s.", someOf(removed))
+		r.addNote("The migration hides the versions that Vault has removed. They are soft-deleted in Lockstep, "+
+			"and 'lockstep secret undelete' restores them: %s.", someOf(removed))
 	}
 	if hidden != nil {
 		r.addWarning("Vault does not export soft-deleted versions, so they count as destroyed in Lockstep, and only "+

@@ -178,8 +178,8 @@ func (m *vaultMigration) findTargets(ctx context.Context, k *vaultKey, planned [
 // wrong key here.
 func (m *vaultMigration) checkNameInVault(ctx context.Context, name string) error {
 	if _, err := m.describe(ctx, name); err == nil && (m.prefix == "" || slices.Contains(m.selectedNames, name)) {
-		return fmt.Errorf("an additional key that the migration creates for this key would have the same name as the "+
-			"Vault key %s. Copy this key separately, with its own --prefix", name)
+		return fmt.Errorf("migrating this key creates an additional key, which would have the same name as the Vault "+
+			"key %s. To avoid the conflict, migrate the original key separately, with its own --prefix", name)
 	}
 	return nil
 }
@@ -259,7 +259,8 @@ func (m *vaultMigration) noteLayout(k *vaultKey, targets []vaultTarget, o *vault
 			"state and minimum versions of %s do not affect those keys. --no-version-keys skips them.", t.alias)
 	case !isWhole && !k.isSymmetric() && k.firstVersion(m.copyRetiredVersions) < k.Latest:
 		o.addWarning("Below cluster level 3, a signing, RSA or HMAC key has only its newest version. Each older " +
-			"version N is the key NAME-vN, which clients have to name. A run at level 3 copies all versions into NAME.")
+			"version N becomes a separate key, NAME-vN, which clients must request by that name. After the upgrade " +
+			"to level 3, run the command again to copy all versions into NAME.")
 	}
 	switch {
 	case isWhole && hasRetired:

@@ -23,8 +23,8 @@ func Command(app *cli.App) *cobra.Command {
 	return a.ClientFlags(cli.Group("mount", "Manage the paths of keys and secrets in the Vault API",
 		`A mount is a path at which Vault clients find transit keys or KV secrets. The
 mount named transit is always available. Any other path without a slash works as
-a KV mount. To add another transit mount, or a mount whose path contains a
-slash, run 'lockstep mount enable'.`,
+a KV mount by default, without being enabled. To add another transit mount, or a
+mount whose path contains a slash, run 'lockstep mount enable'.`,
 		a.enable(), a.list(), a.describe(), a.tune(), a.disable()))
 }
 
@@ -43,7 +43,8 @@ func withSettings(cmd *cobra.Command, s *kms.UpdateMountRequest) func([]string) 
 	description := flags.String("description", "", "description of the mount")
 	keep := flags.Int("max-versions", 0, "KV: versions to keep; 0 uses each secret's own setting")
 	cas := flags.Bool("cas-required", false, "KV: refuse writes without check-and-set")
-	drop := flags.Bool("drop-oldest", false, "KV: at 250 versions, a write destroys the oldest")
+	drop := flags.Bool("drop-oldest", false, "KV: when a secret reaches the limit of 250 versions, destroy its "+
+		"oldest version instead of refusing the write")
 	version := flags.Int("kv-version", 0, "KV: API version for Vault clients, 1 or 2; new mounts default to 2")
 	return func(args []string) error {
 		s.KVVersion = given(cmd, "kv-version", version)
@@ -68,11 +69,11 @@ func printMount(w io.Writer, m *kms.MountAnswer) {
 	}
 	if m.KVVersion == 1 && m.MaxVersions == 0 && !m.DropOldest {
 		fmt.Fprintf(w, "\nWarning: a secret's 251st write is refused, and clients of KV version 1 cannot\n"+
-			"make room. To let writes destroy all but the last 10 values:\n"+
+			"destroy old versions. To let writes destroy all but the last 10 values:\n"+
 			"  lockstep mount tune %s --max-versions 10 --drop-oldest\n", text.ShellWord(m.Path))
 	}
 	if m.VersionsAtRisk > 0 {
-		fmt.Fprintf(w, "\nVersions at risk: %d. The next writes to their secrets destroy them.\n", m.VersionsAtRisk)
+		fmt.Fprintf(w, "\nVersions at risk: %d. Each is destroyed by the next write to its secret.\n", m.VersionsAtRisk)
 		for _, arn := range m.SecretsAtRisk {
 			fmt.Fprintf(w, "  %s\n", arn)
 		}
@@ -88,10 +89,10 @@ func (a commands) enable() *cobra.Command {
 named NAME has the alias alias/transit:PATH:NAME. A new KV version 1 mount keeps
 each secret's last 10 values.
 
-If secrets already exist under PATH/, you can enable only a KV mount, which
-keeps those secrets. PATH must then contain no slash, or be the path of a
-disabled mount. To set --drop-oldest or --kv-version 1 for existing secrets,
-enable the mount and then use 'mount tune'.`,
+If secrets already exist under PATH/, you can enable only a KV mount there, and
+those secrets become part of it. In that case, PATH must either contain no slash
+or be the path of a disabled mount. To set --drop-oldest or --kv-version 1 for
+existing secrets, enable the mount and then use 'mount tune'.`,
 		Example: "  lockstep mount enable team/transit --type transit\n" +
 			"  lockstep mount enable jobs --type kv --max-versions 10"}
 	cmd.Flags().StringVar(&r.Type, "type", "", "transit or kv")
@@ -118,10 +119,11 @@ need the old versions.
 
 If both the mount and a secret set --max-versions, the higher value applies. If
 you set the mount's value to 0, each secret's own value applies, even if it is
-lower. The output counts the versions that the next writes would destroy.
+lower than the mount's previous value. The output shows how many versions would
+be destroyed the next time that each secret is written.
 
-Changing --kv-version from 1 to 2 hides old values that were overwritten while
-the mount used KV version 1.`,
+Changing --kv-version from 1 to 2 does not expose old values. Values that were
+overwritten while the mount used KV version 1 are hidden from clients.`,
 		Example: "  lockstep mount tune jobs --max-versions 10"}
 	fill := withSettings(cmd, r)
 	cmd.MarkFlagsOneRequired("description", "max-versions", "cas-required", "drop-oldest", "kv-version")

@@ -134,8 +134,8 @@ func (p *Profile) Resolve() (*Profile, error) {
 			return nil, fmt.Errorf("its settings come from another profile, which cannot be read: %w", err)
 		}
 		if base.From != "" {
-			return nil, fmt.Errorf("its settings come from %s, which itself has 'from'; profiles can inherit only "+
-				"one level", base.File)
+			return nil, fmt.Errorf("its settings come from %s, which itself has a 'from' setting; profiles can "+
+				"inherit only one level", base.File)
 		}
 	}
 	all := *p

@@ -30,8 +30,8 @@ read fails, the program does not start. Fields that control the loader or a
 shell, such as LD_PRELOAD and PATH, are rejected.
 
 Of the LOCKSTEP_* variables, the program inherits only ADDR, CACERT, REGION,
-SITE and ACCOUNT. AWS and Vault variables are removed only if they hold this
-command's credentials.
+SITE and ACCOUNT. AWS and Vault variables are inherited, unless they contain the
+credentials that 'lockstep run' itself uses.
 
 The program receives signals directly, and its exit status is returned. The
 status is 127 if the program is not found, and 126 if it cannot be started.`,

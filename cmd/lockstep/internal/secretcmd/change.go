@@ -21,7 +21,8 @@ import (
 // writeCommand completes a command that writes a version of the secret NAME.
 func (a commands) writeCommand(cmd *cobra.Command, r *kms.PutSecretRequest, fill func(fields []string) error,
 	write cli.Method[kms.PutSecretRequest, kms.PutSecretAnswer]) *cobra.Command {
-	cas := cmd.Flags().Int("cas", 0, "write only if this is the newest `version`; 0: only if no version exists")
+	cas := cmd.Flags().Int("cas", 0, "write only if the secret's newest version is this `version` (check-and-set); "+
+		"use 0 to write only if the secret has no versions")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutSecret, write), r, func(args []string) error {
 		if name, _, isField := strings.Cut(args[0], "="); isField && !strings.Contains(name, "/") {
 			// Sent as a name, the value would be written to the audit trail.
@@ -74,8 +75,9 @@ func (a commands) patch() *cobra.Command {
 	cmd := &cobra.Command{Use: "patch NAME [FIELD=VALUE...]", Short: "Change some fields of a secret and keep the rest",
 		Args: cli.AtLeast("NAME"),
 		Long: `Reads the newest version, changes the given fields and writes the next version.
-If someone else writes in between, nothing is written: run the command again.
-Fields are given as for 'lockstep secret put'.`,
+If another client updates the secret while the command is running, the command
+fails without writing, and you can run it again. Specify fields in the same way
+as for 'lockstep secret put'.`,
 		Example: `  lockstep secret patch kv/shop/db password=-
   lockstep secret patch kv/shop/db --env-file .env --remove OLD_TOKEN`}
 	envFile := envFileFlag(cmd)
@@ -140,9 +142,10 @@ func patched(old, changes []byte, remove []string) ([]byte, error) {
 
 func (a commands) rollback() *cobra.Command {
 	cmd := &cobra.Command{Use: "rollback NAME", Short: "Write an earlier version of a secret as the newest",
-		Long: `Copies the value of an earlier version into the next version. If someone else
-writes in between, nothing is written. Without --cas, the command also needs
-permission to describe the secret.`,
+		Long: `Copies the value of an earlier version into a new version. If another client
+updates the secret while the command is running, the command fails without
+writing. Without --cas, the command also needs permission to describe the
+secret.`,
 		Example: "  lockstep secret rollback kv/shop/db --version 1"}
 	version := cmd.Flags().Int("version", 0, "the version to copy")
 	fill := func([]string) error {

@@ -45,14 +45,15 @@ standard input or in a file. Fields that you omit are dropped. To keep them, use
 
   FIELD=TEXT   the text; the shell's history and 'ps' show it
   FIELD=@FILE  the text of the file; write \@ for a text that begins with @
-  FIELD=-      standard input with its last newline, or a hidden prompt
+  FIELD=-      standard input (a trailing newline is kept), or a hidden prompt
 
-To report dropped fields, the command then tries to read the previous version.
-This read appears in the audit log. With JSON input or --random, the read
-happens only if you run the command at a terminal.
+To report dropped fields, the command tries to read the previous version after
+the write. This read appears in the audit log. With JSON input or --random, the
+read happens only if you run the command at a terminal.
 
-Without --key the secret keeps its key. A new secret uses alias/kv/MOUNT if that
-alias exists, and otherwise the managed key alias/aws/kv.`,
+If you omit --key, an existing secret is encrypted under the same key as before.
+A new secret is encrypted under alias/kv/MOUNT if that alias exists, and
+otherwise the managed key alias/aws/kv.`,
 		Example: `  lockstep secret put kv/shop/db user=shop password=- ca=@ca.pem
   lockstep secret put kv/shop/db --in db.json
   lockstep secret put kv/shop/db --env-file .env
@@ -100,8 +101,9 @@ alias exists, and otherwise the managed key alias/aws/kv.`,
 func (a commands) get() *cobra.Command {
 	r := &kms.GetSecretRequest{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Print a secret's value",
-		Long: `Prints a secret's value as JSON. With -o env, it prints lines of
-export FIELD='VALUE', which a shell and --env-file read back exactly.
+		Long: `Prints a secret's value as JSON. With -o env, it prints one line for each field,
+in the form "export FIELD='VALUE'". You can load these lines into a shell, or
+store the same values again with 'lockstep secret put --env-file'.
 
 --out replaces the file only after a successful read. A new file gets mode 0600.
 An existing file keeps its owner and group, and all other users lose access.`,
@@ -147,7 +149,7 @@ func (a commands) list() *cobra.Command {
 	r := &kms.ListSecretsRequest{}
 	cmd := &cobra.Command{Use: "list [PREFIX]", Short: "List the names of secrets", Args: cli.AtMost("PREFIX"),
 		Example: "  lockstep secret list mariadb/\n  lockstep secret list --key alias/kv/mariadb"}
-	cli.KeyVar(cmd, &r.KeyID, "key", "only secrets with a version under this key")
+	cli.KeyVar(cmd, &r.KeyID, "key", "only secrets with a version that is encrypted under this key")
 	fill := func(args []string) error {
 		if len(args) > 0 {
 			r.Prefix = args[0]
@@ -217,7 +219,8 @@ holds a database's key: the database's files and backups need the old versions.`
 		// The caller may lack the permission to describe, and the change is made either way.
 		s, err := c.DescribeSecret(ctx, &kms.SecretRequest{Name: r.Name})
 		if err == nil && len(s.NextWriteDestroys) > 0 {
-			warning = fmt.Sprintf(" Its next write destroys %d of its versions.", len(s.NextWriteDestroys))
+			warning = fmt.Sprintf(" The next write to the secret destroys %d of its "+
+				"versions.", len(s.NextWriteDestroys))
 		}
 		return nil
 	}
@@ -243,7 +246,7 @@ func versionArgs(r *kms.SecretVersionsRequest) func([]string) error {
 func (a commands) delete() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete NAME [VERSION...]",
-		Short: "Hide versions of a secret, by default the newest", Args: cli.AtLeast("NAME"),
+		Short: "Soft-delete versions of a secret, by default the newest", Args: cli.AtLeast("NAME"),
 		Example: "  lockstep secret delete kv/shop/db 1 2"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretVersions,
 		(*client.Client).DeleteSecretVersions), r, versionArgs(r),
@@ -262,8 +265,10 @@ func (a commands) undelete() *cobra.Command {
 		cli.PrintSentence(func() string { return "Undeleted." }))
 }
 
-const destroyWarning = `There is no waiting period. Any data encrypted with a destroyed value is lost,
-in backups too. For a deletion that you can undo, use 'lockstep secret delete'.`
+const destroyWarning = `There is no waiting period. If the secret holds an encryption key, such as a
+database's key, any data encrypted with that key becomes unreadable, including
+backups of that data. For a deletion that you can undo, use
+'lockstep secret delete'.`
 
 // withConfirmation wraps fill so that it asks for confirmation at a terminal before anything is destroyed. Scripts must
 // pass --yes.

@@ -44,7 +44,8 @@ func (p *plan) warnOfKMIPPorts(w io.Writer) {
 			fmt.Fprintf(w, "lockstep: %s cannot use port %d for KMIP; to enable it, set kmip_listen in %s\n",
 				n.name, n.kmipPort(), text.ShellWord(p.path(n.name, configFile)))
 		case slices.ContainsFunc(p.unknown, n.losesKMIPPortTo):
-			fmt.Fprintf(w, "lockstep: a new node needs port %d; if that is the kmip_listen of %s, change it first\n",
+			fmt.Fprintf(w, "lockstep: a new node needs port %d; if the kmip_listen of %s uses that port, change that "+
+				"setting before you start the new node\n",
 				n.kmipPort(), n.name)
 		}
 	}

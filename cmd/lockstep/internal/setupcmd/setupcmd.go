@@ -37,12 +37,16 @@ func Command(app *cli.App, maxNodes int) *cobra.Command {
 /etc/lockstep on that node. DIR/operator gets the CA and a profile for the command line; do not copy it to the
 nodes. The command contacts no machine, and prints the next steps.
 
-HOST is the DNS name or IP address under which clients and the other nodes reach the node. Clients use port
-8200, nodes port 8300, Vault clients port 8400, and KMIP clients port 5696. HOST:PORT, or [IPV6]:PORT, chooses
-PORT, PORT+100, PORT+200 and PORT+300 instead. Nodes that share a machine keep their data in their own folders.
+HOST is the DNS name or IP address under which clients and the other nodes reach
+the node. By default, the node listens on port 8200 for API clients, 8300 for
+other nodes, 8400 for Vault clients, and 5696 for KMIP clients. If you write
+HOST:PORT or [IPV6]:PORT, these four ports are PORT, PORT+100, PORT+200 and
+PORT+300 instead. Nodes that share a machine keep their data in their own
+folders.
 
-NAME=HOST@SITE gives a node a site. If the cluster begins with three sites or more, every node votes. Otherwise the
-nodes at the first node's site vote, and the other nodes are non-voting replicas.
+To assign a node to a site, such as a data center, write NAME=HOST@SITE. If the
+cluster begins with three sites or more, every node votes. Otherwise the nodes
+at the first node's site vote, and the other nodes are non-voting replicas.
 
 No file is ever overwritten. Run the command again to finish an interrupted run, or with a new NAME to add a node.`,
 		Example: `  lockstep setup --out prod kms1=10.0.0.1 kms2=10.0.0.2 kms3=10.0.0.3

@@ -48,14 +48,15 @@ func (p *plan) printSites(w io.Writer, flag string) {
 	if len(names) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\nReplicas, which serve and have no vote: %s\n"+
+	fmt.Fprintf(w, "\nReplicas, which serve requests but do not vote: %s\n"+
 		"Choose how long their site serves while it is cut off, up to 7d:\n", strings.Join(names, ", "))
 	slices.Sort(sites)
 	for _, site := range slices.Compact(sites) {
 		fmt.Fprintf(w, "  lockstep operator site bound %s 1d %s\n", site, flag)
 	}
 	if !slices.ContainsFunc(p.founders, p.isReplica) {
-		fmt.Fprintln(w, "Add these to peers on the first nodes, which need them after a failover:")
+		fmt.Fprintln(w, "Add these lines to the peers setting of the cluster's original nodes, which\n"+
+			"need the addresses after a failover:")
 		for _, n := range p.all {
 			if p.isReplica(n) {
 				fmt.Fprintf(w, "  - %s=%s\n", n.name, n.peerAddr())
@@ -63,6 +64,7 @@ func (p *plan) printSites(w io.Writer, flag string) {
 		}
 	}
 	if !p.founders[0].hasSite() {
-		fmt.Fprintln(w, "Add the site setting to the first nodes too. Restart and unseal one at a time.")
+		fmt.Fprintln(w, "Add the site setting to the cluster's original nodes too. Then restart and\n"+
+			"unseal those nodes one at a time.")
 	}
 }

@@ -28,7 +28,7 @@ func (p *plan) printSteps(app *cli.App, r *result) error {
 	}
 	if len(added) > 0 {
 		b.WriteString("\nIf you changed settings of the other nodes, change them in the new config.yaml\n" +
-			"too. Then let the running cluster accept the name:\n")
+			"too. Then let the running cluster accept each new node's name:\n")
 		for _, n := range added {
 			fmt.Fprintf(&b, "  lockstep operator allow %s %s\n", n.name, flag)
 		}
@@ -95,7 +95,8 @@ func (p *plan) warnOfVaultPorts(w io.Writer) {
 			fmt.Fprintf(w, "lockstep: %s cannot use port %d for the Vault API; to enable it, set vault_listen in %s\n",
 				n.name, n.port+vaultOffset, text.ShellWord(p.path(n.name, configFile)))
 		case slices.ContainsFunc(p.unknown, n.losesVaultPortTo):
-			fmt.Fprintf(w, "lockstep: a new node needs port %d; if that is the vault_listen of %s, change it first\n",
+			fmt.Fprintf(w, "lockstep: a new node needs port %d; if the vault_listen of %s uses that port, change "+
+				"that setting before you start the new node\n",
 				n.port+vaultOffset, n.name)
 		}
 	}

@@ -61,7 +61,7 @@ func (v *volume) isBound(ctx context.Context, h *header, arn string) (bool, erro
 				return false, err
 			}
 			if len(t.Keyslots) > 0 {
-				fmt.Fprintf(v.app.Err, "token %s was not changed: %s\n", t.id, cli.OneLine(err))
+				fmt.Fprintf(v.app.Err, "LUKS2 header token %s was not changed: %s\n", t.id, cli.OneLine(err))
 			}
 			continue
 		}
@@ -119,7 +119,7 @@ func (v *volume) addBinding(ctx context.Context, next *dataKey, keyFile string) 
 	}
 	slot, ok := h.freeSlot()
 	if !ok || h.allTokens+2 > maxSlots {
-		return fmt.Errorf("%s has no room for another key slot and two tokens: LUKS2 allows %d of each",
+		return fmt.Errorf("%s has no room for another key slot and two header tokens: LUKS2 allows %d of each",
 			v.path, maxSlots)
 	}
 	next.slot, next.Keyslots = slot, []string{slot}

@@ -60,9 +60,10 @@ func parseMetadata(metadata []byte) (*header, error) {
 		case t.Type != tokenType:
 			continue
 		case t.Version > tokenVersion:
-			h.tokenErr = fmt.Errorf("token %s was written by a newer release of lockstep: use that release", id)
+			h.tokenErr = fmt.Errorf("LUKS2 header token %s was written by a newer release of lockstep: run this "+
+				"command with that release", id)
 		case err != nil || t.Version != tokenVersion || t.KeyID == "" || t.Volume == "" || len(t.Ciphertext) == 0:
-			h.tokenErr = fmt.Errorf("token %s is damaged", id)
+			h.tokenErr = fmt.Errorf("LUKS2 header token %s is damaged", id)
 		default:
 			h.tokens = append(h.tokens, t)
 		}

@@ -38,9 +38,10 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	defer old.passphrase.Wipe()
 	other := slices.IndexFunc(h.tokens, func(t *token) bool { return t.KeyID != old.KeyID })
 	if key == "" && other >= 0 {
-		return nil, fmt.Errorf("%s has data keys under both %s (which opens it) and %s. The cause is an interrupted "+
-			"rotation or a second bind: choose the key to keep with --key. The other key's slot is then removed, "+
-			"even if that key is only disabled or belongs to another cluster", v.path, old.KeyID, h.tokens[other].KeyID)
+		return nil, fmt.Errorf("%s has data keys under both %s (which opens the volume) and %s. The cause is an "+
+			"interrupted rotation or a second 'volume bind'. Choose the key to keep with --key. The other key's slot "+
+			"is then removed, even if that key is only disabled or belongs to another "+
+			"cluster", v.path, old.KeyID, h.tokens[other].KeyID)
 	}
 	// A failed rotation may have left a token for a slot that it never added. Remove such tokens, so that repeated
 	// failures do not fill the header.
@@ -129,7 +130,8 @@ func (v *volume) slotHoldsKeyOf(ctx context.Context, t *token, slot string) (boo
 				"used\n", slot, cli.Cell(t.KeyID))
 			return true, nil // The cluster refuses to decrypt t, so the slot cannot be tested. Trust the header.
 		}
-		return false, fmt.Errorf("cannot tell whether key slot %s belongs to the leftover token %s: %w", slot, t.id, err)
+		return false, fmt.Errorf("cannot tell whether key slot %s belongs to the leftover LUKS2 header token %s: "+
+			"%w", slot, t.id, err)
 	}
 	defer passphrase.Wipe()
 	fits, err := v.opensSlot(slot, passphrase)

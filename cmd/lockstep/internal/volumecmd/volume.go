@@ -88,12 +88,14 @@ func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*data
 				return &dataKey{t, slot, passphrase}, nil
 			}
 			passphrase.Wipe()
-			failures = append(failures, cmp.Or(err, fmt.Errorf("the data key in token %s does not open key slot %s", t.id, slot)))
+			failures = append(failures, cmp.Or(err, fmt.Errorf("the data key in LUKS2 header token %s does not open "+
+				"key slot %s", t.id, slot)))
 		}
 	}
 	if len(failures) == 0 {
-		return nil, fmt.Errorf("%s has no usable Lockstep token. If the device ever held data, do not format it: use "+
-			"its header backup or recovery key, or 'lockstep volume bind' with its passphrase", v.path)
+		return nil, fmt.Errorf("%s has no usable Lockstep token (encrypted data key) in its LUKS2 header. If the "+
+			"device ever held data, do not format it: use its header backup or recovery key, or run 'lockstep volume "+
+			"bind' with its passphrase", v.path)
 	}
 	return nil, fmt.Errorf("cannot unlock %s: %w", v.path, errors.Join(failures...))
 }

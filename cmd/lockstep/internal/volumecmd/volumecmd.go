@@ -48,7 +48,8 @@ func Command(app *cli.App) *cobra.Command {
 	cmd := cli.Grave(cli.Group("volume", "Encrypt disks with LUKS2 under a Lockstep key",
 		`A volume is a LUKS2 device or image file whose passphrase is a data key. The
 data key is stored in the volume's header, encrypted under a Lockstep key, so
-the volume opens only while that key may be used. Requires Linux and cryptsetup.`,
+the volume opens only if the Lockstep key is enabled and you have permission to
+use it. These commands require Linux and cryptsetup.`,
 		a.format(), a.bind(), a.open(), a.close(), a.rotate()))
 	cmd.PersistentFlags().StringVar(&a.key, "key", "", "ID, ARN or alias of the key that protects the volume")
 	cli.CredentialsVar(cmd, &a.credentials)
@@ -104,16 +105,17 @@ given. Afterwards, open the volume and create a file system on it.`,
 
 func (a *commands) bind() *cobra.Command {
 	cmd := &cobra.Command{Use: "bind DEVICE --key KEY", Short: "Let the cluster unlock an existing LUKS2 volume",
-		Long: `Adds a key slot with a new data key to a LUKS2 volume, which may be in use. Its
-data, label and other key slots stay as they are. If the command is interrupted,
-run it again to finish.
+		Long: `Adds a key slot with a new data key to a LUKS2 volume. You can run the command
+while the volume is in use. The volume's data, label and other key slots stay as
+they are. If the command is interrupted, run it again to finish.
 
 The command needs a passphrase that opens the volume. It reads the passphrase
 from a hidden prompt, from the first line of standard input, or as the whole
 content of --key-file.`,
 		Example: `  lockstep volume bind /dev/sdb --key alias/db
   lockstep volume bind /dev/sdb --key alias/db --key-file /root/sdb.key`}
-	keyFile := cmd.Flags().String("key-file", "", "`file` that opens the volume now, or - for standard input")
+	keyFile := cmd.Flags().String("key-file", "", "`file` with an existing passphrase or key of the volume, or - for "+
+		"standard input")
 	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) {
 		if a.key == "" {
 			return nil, cli.UsageErrorf("--key is required")
@@ -125,7 +127,8 @@ content of --key-file.`,
 func (a *commands) open() *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
 		Long: `Decrypts the volume's data key in the cluster, and opens the volume with it. The
-header names the key; with --key, a volume under any other key is refused.`,
+volume's header identifies the Lockstep key to use. If you specify --key, the
+command fails unless the volume is protected by that key.`,
 		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"})
 	var o openOptions
 	cmd.Flags().StringVar(&a.name, "name", "", "open as /dev/mapper/NAME (default: the name given to 'volume format')")
@@ -158,9 +161,9 @@ func (a *commands) retry(ctx context.Context, timeout time.Duration, f func() (*
 
 func (a *commands) close() *cobra.Command {
 	return a.onVolume(cli.Harmless(&cobra.Command{Use: "close DEVICE", Short: "Lock a volume again",
-		Long: `Removes the decrypted device and its key from the kernel. Unmount it first.
-DEVICE is the device that you passed to 'volume open'. The command does not need
-the cluster or the key.`,
+		Long: `Removes the decrypted device and its key from the kernel. Unmount the file
+system first. DEVICE is the device that you passed to 'volume open'. The command
+does not need the cluster or the Lockstep key.`,
 		Example: "  lockstep volume close /dev/sdb"}),
 		func(_ context.Context, v *volume) (*report, error) { return v.close() })
 }
@@ -169,9 +172,9 @@ func (a *commands) rotate() *cobra.Command {
 	cmd := &cobra.Command{Use: "rotate DEVICE", Short: "Replace a volume's data key, or move it to another key",
 		Long: `Gives the volume a new data key, and then removes the old data key. The new data
 key is encrypted under --key, or by default under the volume's current Lockstep
-key. The volume may be in use. Its data is not rewritten, and passphrases that
-you added are kept. If the command is interrupted, the volume still opens; run
-it again to finish.`,
+key. You can run the command while the volume is in use. Its data is not
+rewritten, and passphrases that you added are kept. If the command is
+interrupted, the volume still opens; run the command again to finish.`,
 		Example: "  lockstep volume rotate /dev/sdb\n  lockstep volume rotate /dev/sdb --key alias/other"}
 	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) { return v.rotate(ctx, a.key) }),
 		kms.OpGenerateDataKey.Name, kms.OpDecrypt.Name)
