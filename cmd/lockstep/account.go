@@ -13,8 +13,9 @@ import (
 
 func (a commands) account() *cobra.Command {
 	return a.ClientFlags(cli.Group("account", "Manage accounts (tenants)",
-		`An account is a tenant with its own keys and names. Only the operator account can use these commands, except
-'account alias', which every account can use.`,
+		`An account is a tenant with its own keys, secrets and identities. These commands require credentials in the
+operator account, which is the account that manages the cluster. The exception is 'account alias', which every account
+can use.`,
 		a.accountCreate(), a.accountList(), a.accountSuspend(), a.accountResume(), a.accountDisable(),
 		a.accountAlias()))
 }
@@ -48,7 +49,8 @@ func (a commands) accountAlias() *cobra.Command {
 
 func (a commands) accountCreate() *cobra.Command {
 	r := &kms.CreateAccountRequest{}
-	cmd := &cobra.Command{Use: "create", Short: "Create an account; prints its root access key, once", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "create", Short: "Create an account and print its root access key (shown only " +
+		"once)", Args: cobra.NoArgs,
 		Example: "  lockstep account create --name shop\n  lockstep account create --id 111122223333 --name shop -o json"}
 	cmd.Flags().StringVar(&r.AccountID, "id", "", "12-digit account ID (default: random)")
 	cmd.Flags().StringVar(&r.Name, "name", "", "display name")
@@ -85,10 +87,11 @@ func (a commands) accountList() *cobra.Command {
 func (a commands) accountSuspend() *cobra.Command {
 	r := &kms.AccountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "suspend ACCOUNT", Short: "Block an account until you resume it",
-		Long: `Blocks an account's credentials, sessions and logins at every API, and stops other accounts from
-using its keys. It never needs approval. Scheduled rotations and deletions continue.
+		Long: `Blocks an account's credentials, sessions and logins at every API, and stops other accounts from using
+its keys. Suspending an account never requires two-person approval. Scheduled rotations and deletions continue.
 
-If the account's root access key was stolen, run 'lockstep operator root-access-key --tenant ID' before you resume.`,
+If the account's root access key was stolen, run 'lockstep operator root-access-key --tenant ID' to replace that key
+before you resume the account.`,
 		Example: "  lockstep account suspend 111122223333 --wait all"})
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSuspendAccount, (*client.Client).SuspendAccount), r,
 		cli.ArgsInto(&r.AccountID), printSuspension)
@@ -121,13 +124,16 @@ func (a commands) accountDisable() *cobra.Command {
 
 func (a commands) setting() *cobra.Command {
 	return a.ClientFlags(cli.Group("setting", "Show and change replicated settings",
-		"These settings apply to the whole cluster.\n\nrevocation_bound (1s to 1h) is how long a disconnected node "+
-			"can keep serving requests with outdated permissions.\n\nsite_away_after (1s to 7d, default 1h) is how "+
-			"long the cluster waits for an unreachable site before it uses rotated key material that the site does "+
-			"not have.\n\nacknowledge_sites (1 or 2, default 1) is how many sites must store a new key, key version "+
-			"or secret before the write is acknowledged. With 2, these writes fail while no second site is "+
-			"reachable.\n\nrequire_mounts (default false) requires a mount to be enabled before its first secret is "+
-			"written, so that a mistyped path fails.",
+		"These settings apply to the whole cluster.\n\n"+
+			"revocation_bound (1s to 1h) is how long a disconnected node can keep serving requests with outdated "+
+			"permissions.\n\n"+
+			"site_away_after (1s to 7d, default 1h) is how long a key rotation waits for an unreachable site. After "+
+			"this time, the cluster starts using the new key material even though that site has not received it.\n\n"+
+			"acknowledge_sites (1 or 2, default 1) is how many sites must store a new key, key version or secret "+
+			"before the write is acknowledged. If the value is 2, these writes fail unless a second site is "+
+			"reachable.\n\n"+
+			"require_mounts (default false) requires a mount to be enabled before its first secret is written, so "+
+			"that a mistyped path fails.",
 		a.settingGet(), a.settingPut()))
 }
 

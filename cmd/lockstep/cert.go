@@ -34,8 +34,8 @@ func (o *certOptions) validity() (transport.Validity, error) {
 
 func newCertCommand() *cobra.Command {
 	return cli.Group("cert", "Issue and renew the cluster's certificates", `Creates the cluster's CA and the
-certificates it signs. Nodes authenticate each other and operators with this CA alone, so keep ca-key.pem off
-the nodes. No key is ever overwritten; keys are written with mode 0600.`,
+certificates it signs. Nodes rely only on this CA to authenticate other nodes and operators, so do not store its
+private key (ca-key.pem) on the nodes. Private key files are created with mode 0600 and are never overwritten.`,
 		certCA(), certNode(), certOperator(), certServer(), certRenew())
 }
 
@@ -45,8 +45,9 @@ func certCA() *cobra.Command {
 	var useRSA bool
 	cmd := &cobra.Command{
 		Use: "ca", Short: "Create a certificate authority: ca.pem and ca-key.pem", Args: cobra.NoArgs,
-		Long: `Creates ca.pem and ca-key.pem. To replace an existing CA, use --beside. This also writes both.pem with the old
-and new CA certificates. Nodes must trust both.pem until you have renewed every certificate ('lockstep cert renew').`,
+		Long: `Creates ca.pem and ca-key.pem. To replace an existing CA, pass its folder with --beside. The command
+then also writes both.pem, which contains the old and new CA certificates. Nodes must trust both.pem until you have
+renewed every certificate ('lockstep cert renew').`,
 		Example: `  lockstep cert ca --out certs
   lockstep cert ca --out new --beside certs`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -88,7 +89,7 @@ and new CA certificates. Nodes must trust both.pem until you have renewed every 
 	cmd.Flags().StringVar(&o.outDir, "out", ".", "folder to write to")
 	cmd.Flags().BoolVar(&useRSA, "rsa", false, rsaHelp)
 	cmd.Flags().StringVar(&before, "beside", "", "folder of the CA to replace")
-	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default ten years)")
+	cmd.Flags().IntVar(&o.days, "days", 0, "days until the certificate expires (default ten years)")
 	return cmd
 }
 
@@ -167,7 +168,7 @@ func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Com
 	f := cmd.Flags()
 	f.StringVar(&o.caDir, "ca", ".", "folder with ca.pem and ca-key.pem")
 	f.StringVar(&o.outDir, "out", ".", "folder to write to")
-	f.IntVar(&o.days, "days", 0, "days until it expires (default 825)")
+	f.IntVar(&o.days, "days", 0, "days until the certificate expires (default 825)")
 	if hosts {
 		f.StringArrayVar(&o.hosts, "host", nil, "DNS name or IP address to include, repeatable")
 	}

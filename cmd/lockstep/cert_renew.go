@@ -21,12 +21,11 @@ func certRenew() *cobra.Command {
 	var o certOptions
 	cmd := &cobra.Command{
 		Use: "renew FILE...", Short: "Renew certificates, keeping their names and keys", Args: cobra.MinimumNArgs(1),
-		Long: `Replaces each FILE with a new certificate for the same names and key, and keeps
-the old one as FILE.old. It does not need the certificate's private key, and
-also renews expired certificates. Install the new files over the old ones;
-nodes load them without a restart.
+		Long: `Replaces each FILE with a new certificate for the same names and key, and keeps the old one as
+FILE.old. The command does not need the certificate's private key, and also renews expired certificates. Install the
+new files over the old ones; nodes load them without a restart.
 
---host adds a name, such as a load balancer's, to every FILE.
+--host adds a DNS name or IP address, such as that of a load balancer, to every renewed certificate.
 
 The certificate of the CA itself is renewed in the same way. Certificates that it has signed stay valid. To
 replace the CA and its key, see 'lockstep cert ca --beside'.`,
@@ -68,7 +67,7 @@ replace the CA and its key, see 'lockstep cert ca --beside'.`,
 		},
 	}
 	cmd.Flags().StringVar(&o.caDir, "ca", ".", "folder with ca.pem and ca-key.pem")
-	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default 825, or ten years for a CA)")
+	cmd.Flags().IntVar(&o.days, "days", 0, "days until the certificate expires (default 825, or ten years for a CA)")
 	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "DNS name or IP address to add, repeatable")
 	return cmd
 }

@@ -32,15 +32,16 @@ certificates, free space, the audit log, key shares, backups, versions, feature 
 tolerance. It names keys that nobody can manage, limits that are nearly reached, and changes that are waiting
 for approval. It suggests a fix for each problem, and always lists what it could not check.
 
-It also lists unmet items of the production checklist: separate machines, synchronized clocks, no swap, limits
-for memory and files, a copy of the audit log, scheduled backups, spare key shares, and a root access key that
-is not in daily use. These items count as problems only with --production, which also recommends approvals.
+It also lists unmet items of the production checklist: separate machines, synchronized clocks, no swap, limits for
+memory and files, a copy of the audit log, scheduled backups, spare key shares, and a root access key that is not in
+daily use. Unmet items count as problems only if you pass --production. With that flag, the command also recommends
+enabling two-person approval.
 
-With --data-dir it checks a stopped node's data directory instead. With --config it also checks that node's
-certificates and audit files, including rotated ones. It changes nothing.
+With --data-dir, the command checks a stopped node's data directory instead of a running cluster. With --config, it
+also checks that node's certificates and audit files, including rotated audit files. All checks are read-only.
 
-Exit status 1 if it finds a problem. Reminders, such as changes to review after a failover, never change the exit
-status.`,
+The exit status is 1 if the command finds a problem. Reminders, such as changes to review after a failover, never
+change the exit status.`,
 		Example: `  lockstep doctor
   lockstep doctor --production
   LOCKSTEP_METRICS_TOKEN=... lockstep doctor -o json

@@ -69,7 +69,8 @@ Client commands connect to LOCKSTEP_ADDR (comma-separated URLs of the nodes). Th
 LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY, or with LOCKSTEP_SESSION_TOKEN. When needed, they also read
 LOCKSTEP_REGION, LOCKSTEP_CACERT, LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY, LOCKSTEP_ACCOUNT and LOCKSTEP_SITE.
 Values that are not set in the environment come from 'lockstep login' and from a profile (LOCKSTEP_PROFILE,
-'lockstep profile'). Without other credentials, commands log in with LOCKSTEP_ROLE and LOCKSTEP_WEB_IDENTITY_TOKEN_FILE.
+'lockstep profile'). If no other credentials are set, commands assume the role in LOCKSTEP_ROLE by using the OIDC
+token in LOCKSTEP_WEB_IDENTITY_TOKEN_FILE.
 
 Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.Example = `  lockstep dev

@@ -32,14 +32,15 @@ func newServerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server --config FILE",
 		Short: "Run one node",
-		Long: `Runs one node until it is interrupted. It then fails its health check but keeps serving for stop_delay, so
-that load balancers can move traffic away, and shuts down cleanly. A second signal skips the wait.
+		Long: `Runs one node until it is interrupted. When interrupted, the node starts failing its health check so
+that load balancers move traffic away. It keeps serving for the time set by stop_delay, and then shuts down cleanly. A
+second signal skips the wait.
 
-Settings come from the YAML file, then from LOCKSTEP_* variables, then from flags; docs/reference/configuration.md lists
-them. An unknown setting in the file is an error.
+Flags override LOCKSTEP_* environment variables, which override the YAML file. For a list of settings, see
+docs/reference/configuration.md. An unknown setting in the file is an error.
 
---check validates the configuration and certificates as at startup, reports how a development node differs
-from a production one, and exits. It is safe to run while the node is running.
+--check validates the configuration and certificates without starting the node. For a development node, it also lists
+the differences from a production node. You can safely use --check while the node is running.
 
 On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		Example: `  lockstep server --config /etc/lockstep/config.yaml

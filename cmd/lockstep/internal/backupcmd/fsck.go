@@ -34,9 +34,9 @@ func Fsck(app *cli.App) *cobra.Command {
 	var compare string
 	cmd := &cobra.Command{
 		Use: "fsck DIR", Short: "Check the data directory of a stopped node", Args: cli.Exactly("DIR"),
-		Long: `Checks a node's data directory without changing it. It verifies each log entry's checksum and
-each snapshot's state digest, and that this release supports every logged command. The node must be stopped. No
-key shares are needed, because nothing is decrypted.
+		Long: `Checks a node's data directory without changing it. It verifies each log entry's checksum and each
+snapshot's state digest. It also checks that this release supports every command in the Raft log. The node must be
+stopped. No key shares are needed, because nothing is decrypted.
 
 --compare compares the records with those in another data directory, such as that of a quarantined node. It
 shows which records exist in only one directory, and which directory has newer versions.`,

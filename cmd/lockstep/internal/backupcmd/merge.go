@@ -30,22 +30,23 @@ func (a commands) snapshotMerge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "merge FILE [SHARE...]", Short: "Add missing keys and secrets from a backup",
 		Args: cli.AtLeast("FILE"),
-		Long: `Adds the keys, key versions, secret versions and KMIP objects that FILE has and
-the cluster lacks. Nothing is destroyed, so it is safe to run again.
-FILE is a backup of this cluster, the state saved before a restore, or the data
-directory of a stopped node.
+		Long: `Adds the keys, key versions, secret versions and KMIP objects that FILE has and the cluster lacks.
+Nothing is destroyed, so you can safely run the command more than once. FILE is a backup of this cluster, the state
+saved before a restore, or the data directory of a stopped node.
 
-It reads a threshold of the key shares that open FILE, from hidden prompts or standard input, lists what it
-would add, and asks for confirmation.
+Enter the threshold number of key shares at hidden prompts or on standard input. Use the shares that were valid when
+FILE was written. The command then lists the items to be added and asks for confirmation.
 
 A recovered key is Disabled: review its policy, then enable it. A key or secret that was destroyed on purpose is
-recovered only if you name it. The command fails if any part of a key or secret that you named cannot be merged.
+recovered only if you name it with --key or --secret. The command fails if any part of a key or secret that you named
+cannot be merged.
 
-The command also lists revocations and other changes that the cluster lacks.
+The command also lists revocations and other changes that are in FILE but not in the cluster.
 
-Use --repeat-revocations if FILE comes from a node that was left behind (did not take part in a failover or
-recovery). The merge then also applies that node's revocations, in a way that you can undo. It recovers keys in
-their original state instead of Disabled, and applies safe changes. Other changes are recorded for review
+Use --repeat-revocations if FILE comes from a node that was left behind (did not take part in a failover or recovery).
+Access that was revoked on that node is then also revoked in the cluster, and you can undo each of these revocations.
+Keys are recovered in their original state instead of Disabled. The node's other changes are applied too, unless they
+grant access, destroy data or cause a conflict. Changes that are not applied are recorded for review
 ('lockstep operator open-item'). Without this flag, 'lockstep doctor' keeps reporting the node as unmerged if any of
 its changes are missing.`,
 		Example: `  lockstep operator snapshot merge yesterday.backup --dry-run
@@ -83,11 +84,11 @@ its changes are missing.`,
 	addWaitTimeout(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&r.Keys, "key", nil,
-		"merge only this `KEY` (ID, ARN or alias) and the secrets under it; repeatable")
+		"merge only this `KEY` (ID, ARN or alias) and the secrets that it encrypts; repeatable")
 	f.StringArrayVar(&r.Secrets, "secret", nil,
 		"merge only the secret with this `NAME` or ARN, or the KMIP object with this ID; repeatable")
 	f.BoolVar(&r.RepeatRevocations, "repeat-revocations", false,
-		"also reapply the revocations of a node that was left behind")
+		"also apply the revocations in FILE; use when FILE is from a node that missed a failover or recovery")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
 	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))

@@ -97,7 +97,7 @@ func refersToStream(path string, stream any) bool {
 // begin like a backup.
 func readPipe(r io.Reader, name string) (store.Content, error) {
 	if isTerminal(r) {
-		return nil, cli.UsageErrorf("%s is a terminal: name a backup, or pipe one in", name)
+		return nil, cli.UsageErrorf("%s is a terminal: specify a backup file, or pipe a backup to the command", name)
 	}
 	s := newSpool()
 	_, err := io.CopyN(s, r, 4096)

@@ -49,10 +49,11 @@ func Recover(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "recover --data-dir DIR", Short: "Recover a single-node cluster from a stopped node's data directory",
 		Args: cobra.NoArgs,
-		Long: `Turns a stopped node's data directory into a single-node cluster, with all the keys it contains.
-Use this only when a majority of the nodes have permanently lost their disks. If a majority of the data
-directories still exist, put them back instead, and nothing is lost. If a node still runs or can be started, use
-'lockstep operator failover' instead, or with named sites 'lockstep operator site failover'.
+		Long: `Turns a stopped node's data directory into a single-node cluster, with all the keys it contains. Use
+this only when a majority of the nodes have permanently lost their disks. If a majority of the data directories still
+exist, restart the nodes with those directories instead, which loses no data. If a node still runs or can be started,
+use 'lockstep operator failover' instead. If your nodes are assigned to sites, the equivalent is
+'lockstep operator site failover'.
 
   1. Stop all nodes. Move every data directory away and keep it. Do not delete any of them.
   2. Find the directory with the latest state by passing all of them with --dry-run. 'lockstep
@@ -61,18 +62,17 @@ directories still exist, put them back instead, and nothing is lost. If a node s
   4. Start the other nodes with empty directories: they join as new members. A node that still has its old
      directory reports that it was left behind, and refuses requests.
 
-Writes that only the lost nodes had stored are lost. A recovered node refuses to start if it can reach other
-members that have a leader, because the cluster then still has a quorum.
+The recovered cluster lacks any writes that were not replicated to this node. A recovered node refuses to start if it
+can reach other members that have a leader, because the cluster then still has a quorum.
 
-The recovery puts pending key deletions on hold, because the lost writes may include cancellations. First
-merge the directories that you kept, with 'lockstep operator snapshot merge DIR --repeat-revocations'. Then
-resume the deletions with 'lockstep operator snapshot release'. 'lockstep doctor' reports each of the other
-nodes until you complete two steps. First, merge its data or abandon it
-('lockstep operator rejoin --give-up NAME'). Second, replace the node or remove it
-('lockstep operator remove NAME').
+The recovery puts pending key deletions on hold, because the lost writes may have cancelled some of those deletions.
+First merge the directories that you kept, with 'lockstep operator snapshot merge DIR --repeat-revocations'. Then
+resume the deletions with 'lockstep operator snapshot release'. 'lockstep doctor' warns about each node that did not
+take part in the recovery. To clear the warning for a node, first merge its data, or abandon the data with
+'lockstep operator rejoin --give-up NAME'. Then replace the node or remove it ('lockstep operator remove NAME').
 
-LAST INDEX is the newest entry in the directory, and HEARD OF is the newest entry on any member, as far as this node
-knew. The cluster may have had later entries that were unknown to this node.`,
+In the output, LAST INDEX is the index of the newest Raft log entry in the directory. HEARD OF is the highest index
+that this node knew to exist on any member. The cluster may have had later entries that were unknown to this node.`,
 		Example: `  lockstep operator recover --dry-run --data-dir /kept/kms1 --data-dir /kept/kms2
   lockstep operator recover --data-dir /var/lib/lockstep/data`,
 		RunE: func(*cobra.Command, []string) error {
@@ -116,7 +116,8 @@ knew. The cluster may have had later entries that were unknown to this node.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&dirs, "data-dir", nil, "data directory of the stopped node; several with --dry-run")
+	f.StringArrayVar(&dirs, "data-dir", nil, "data directory of the stopped node; with --dry-run, repeat the flag to "+
+		"compare directories")
 	f.BoolVar(&dry, "dry-run", false, "only show what the directory contains")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd

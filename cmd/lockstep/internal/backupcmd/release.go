@@ -23,23 +23,24 @@ func (a commands) snapshotRelease() *cobra.Command {
 	var dry, yes, hold bool
 	cmd := &cobra.Command{
 		Use: "release", Short: "Resume deletions after a restore, recovery, outage or clock jump", Args: cobra.NoArgs,
-		Long: `Key deletions are put on hold after a restore or recovery, because a cancellation may have been
-lost. They are also held if the deletion date passed while the cluster was stopped or sealed, or during a clock
-jump. After a restore, rotations are held, too. Destroyed KMIP objects are held like keys.
+		Long: `Resumes scheduled key deletions that Lockstep has put on hold. Deletions are put on hold after a
+restore or recovery, because a request to cancel a deletion may have been lost. A deletion is also put on hold if its
+date passed while the cluster was stopped or sealed, or during a clock jump. After a restore, key rotations are also
+on hold. The erasure of destroyed KMIP objects is put on hold in the same cases as key deletions.
 
   1. Make sure that the nodes' clocks are right.
-  2. Run this command with --dry-run: it lists what is held.
-  3. Keep what you still need: 'lockstep key cancel-deletion KEY', or
+  2. Run this command with --dry-run to list the deletions that are on hold.
+  3. To keep a key or KMIP object, run 'lockstep key cancel-deletion KEY', or
      'lockstep kmip restore ID'.
-  4. Run this command. The remaining deletions resume.
+  4. Run this command without --dry-run to resume the remaining deletions.
 
 Keys whose deletion date has passed are destroyed within minutes, so the command asks for confirmation (or requires
---yes without a terminal). If wrong clocks have left the cluster's time in the future, the command also corrects that
-time.
+--yes without a terminal). If incorrect node clocks caused the cluster to record a future time as the current time,
+the command also corrects the recorded time.
 
-Newer backups, and nodes that missed a failover or recovery, may contain cancellations. Merge those backups or
-rejoin those nodes before you resume deletions. Until then, use --hold-deletions: it resumes backups and rotations,
-but keeps every pending deletion on hold.`,
+The cancellation of a deletion may be recorded only in a newer backup, or on a node that missed a failover or
+recovery. Merge those backups or rejoin those nodes before you resume deletions. Until then, use --hold-deletions: it
+resumes backups and rotations, but keeps every pending deletion on hold.`,
 		Example: `  lockstep operator snapshot release --dry-run
   lockstep operator snapshot release --hold-deletions
   lockstep operator snapshot release`,
@@ -74,9 +75,9 @@ but keeps every pending deletion on hold.`,
 			return a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer) })
 		},
 	}
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what is held")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "list the deletions that are on hold, without resuming them")
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the destruction of keys whose deletion date has passed")
-	cmd.Flags().BoolVar(&hold, "hold-deletions", false, "resume only backups and rotations")
+	cmd.Flags().BoolVar(&hold, "hold-deletions", false, "resume backups and key rotations, but keep deletions on hold")
 	return cli.Calls(cmd, "Release", "ReleaseRestored")
 }
 

@@ -31,23 +31,23 @@ func (a commands) snapshotRestore() *cobra.Command {
 	g := &keyshares.Collector{App: a.App, Yes: &yes}
 	cmd := &cobra.Command{
 		Use: "restore FILE [SHARE...]", Short: "Replace the cluster's state with a backup", Args: cli.AtLeast("FILE"),
-		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run
-'init' first). It reads a threshold of the key shares that were valid at the
-time of the backup, from hidden prompts or standard input. It verifies
-everything, then replaces the state on all nodes at once. Afterwards, unseal the
-nodes with the same shares.
+		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run 'init' first). Enter
+the threshold number of key shares at hidden prompts or on standard input. Use the shares that were valid when the
+backup was taken. The command verifies the entire backup, then replaces the state on all nodes at once. Afterwards,
+unseal the nodes with the same shares.
 
-Every change since the backup is undone. The command lists what would be lost and what would come back, and asks
-for confirmation. It saves the current state first, and prints its location. To get a key back without undoing
-anything, use 'merge' instead.
+Every change since the backup is undone. The command lists what would be lost and what would come back, and asks for
+confirmation. It saves the current state first, and prints its location. To get a key back without undoing anything,
+use 'lockstep operator snapshot merge' instead.
 
-The backup's renewable Vault tokens stay valid, unless they have a use limit. This includes tokens that were revoked
-after the backup, and a fresh cluster cannot tell you which those are. Use --end-tokens to revoke all tokens.
+Renewable Vault tokens in the backup are valid after the restore, even if you revoked them after the backup was taken.
+A fresh cluster has no record of those revocations, so it cannot list the tokens that become valid again. Tokens with
+a limited number of uses are always invalid after a restore. Use --end-tokens to revoke all tokens.
 
 After a restore, rotations and deletions are paused until you run 'lockstep operator snapshot release'.
 
-To restore a fresh cluster from another machine, pass its init_token
-(LOCKSTEP_INIT_TOKEN or --init-token).`,
+To restore a fresh cluster from another machine, pass the value of the node's init_token setting (LOCKSTEP_INIT_TOKEN
+or --init-token).`,
 		Example: `  lockstep operator snapshot restore lockstep.backup --drill < shares.txt
   lockstep operator snapshot restore lockstep.backup`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -102,7 +102,7 @@ To restore a fresh cluster from another machine, pass its init_token
 // sayWhoIsBehind only warns, because a script that took this for a failure would restore a second time.
 func (a commands) sayWhoIsBehind(meta *client.Meta) {
 	if meta.Awaiting != nil {
-		a.Say("These nodes may serve the former state until they reconnect or their leases expire: " +
+		a.Say("These nodes may serve data from before the restore until they reconnect or their leases expire: " +
 			cmp.Or(strings.Join(meta.Awaiting, ", "), "any that is not sealed"))
 		a.SayAwaited(meta)
 	}

@@ -28,10 +28,10 @@ func Snapshot(app *cli.App) *cobra.Command {
 it on any machines with a threshold of the key shares that were valid when it was taken. Keep both the snapshot and
 those shares, in separate places: the snapshot is useless without them.
 
-A FILE may be a pipe, - for standard input or output, or s3://BUCKET/PREFIX/FILE, with the endpoint and
-credentials in the standard AWS variables. Commands that read a backup also accept a directory or
+A FILE may be a pipe, - for standard input or output, or s3://BUCKET/PREFIX/FILE, which uses the S3 endpoint and
+credentials from the standard AWS environment variables. Commands that read a backup also accept a directory or
 s3://BUCKET/PREFIX, and use the newest scheduled backup there. If the backups come from several clusters, or from
-diverged copies of one cluster, the command lists the newest of each for you to choose from.`,
+diverged copies of one cluster, the command lists the newest backup of each cluster or copy for you to choose from.`,
 		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotMerge(),
 		a.snapshotRelease())
 }
@@ -94,8 +94,8 @@ func (a commands) snapshotSave() *cobra.Command {
 		Long: `Saves every key, policy, identity and setting as of the start of the command, while the cluster keeps serving.
 The file gets its final name only after it has been verified. An existing file is never replaced.
 
-FILE may be s3://BUCKET/PREFIX/FILE or a pipe. With - the backup goes to standard output once it is verified,
-and the summary to standard error.`,
+FILE may be s3://BUCKET/PREFIX/FILE or a pipe. If FILE is a hyphen (-), the backup is verified and then written to
+standard output, and the summary is written to standard error.`,
 		Example: `  lockstep operator snapshot save lockstep-2026-12-01.backup
   lockstep operator snapshot save s3://backups/prod/before-upgrade.backup
   lockstep operator snapshot save - | ssh vault 'cat > lockstep.backup'`,
@@ -122,8 +122,9 @@ and the summary to standard error.`,
 func (a commands) snapshotInspect() *cobra.Command {
 	return &cobra.Command{
 		Use: "inspect FILE", Short: "Show a backup's manifest", Args: cli.Exactly("FILE"),
-		Long: `Shows which cluster a backup is from, when it was taken, and which key shares open it. It needs no cluster and
-no secret. Use 'verify' to check the whole file.`,
+		Long: `Shows which cluster a backup is from, when it was taken, and which key shares can decrypt it. The
+command works offline, and does not need credentials or key shares. Use 'lockstep operator snapshot verify' to check
+the whole file.`,
 		Example: "  lockstep operator snapshot inspect lockstep-2026-12-01.backup",
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.showSnapshot(cmd.Context(), args[0], false) },
 	}
@@ -132,8 +133,8 @@ no secret. Use 'verify' to check the whole file.`,
 func (a commands) snapshotVerify() *cobra.Command {
 	return &cobra.Command{
 		Use: "verify FILE", Short: "Check a backup's integrity", Args: cli.Exactly("FILE"),
-		Long: `Reads a backup and checks every record. It needs no cluster and no secret. To test that your shares open it,
-use 'restore --drill'.`,
+		Long: `Reads a backup and checks every record. The command works offline, and does not need credentials or key
+shares. To test that your key shares can decrypt the backup, use 'lockstep operator snapshot restore --drill'.`,
 		Example: "  lockstep operator snapshot verify lockstep-2026-12-01.backup",
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.showSnapshot(cmd.Context(), args[0], true) },
 	}

@@ -75,7 +75,7 @@ func (a *App) ClusterFlags(cmd *cobra.Command) *cobra.Command {
 	annotateFlag(cmd, "profile", profileAnnotation, nil)
 	f.StringVar(&a.addr, "addr", "", "comma-separated URLs of the nodes (LOCKSTEP_ADDR, default "+defaultAddr+")")
 	f.StringVar(&a.account, "account", "",
-		"account to use with a client certificate or login (LOCKSTEP_ACCOUNT, default the operator account)")
+		"account to use with a client certificate or login (LOCKSTEP_ACCOUNT, defaults to the operator account)")
 	return cmd
 }
 
@@ -83,7 +83,7 @@ func (a *App) ClusterFlags(cmd *cobra.Command) *cobra.Command {
 func (a *App) ClientFlags(cmd *cobra.Command) *cobra.Command {
 	f := a.ClusterFlags(cmd).PersistentFlags()
 	f.StringVar(&a.site, "site", "", "prefer the nodes of this site (LOCKSTEP_SITE)")
-	f.StringVar(&a.region, "region", "", "region (LOCKSTEP_REGION, default the first one served)")
+	f.StringVar(&a.region, "region", "", "region (LOCKSTEP_REGION, defaults to the cluster's first region)")
 	f.StringVar(&a.caCert, "cacert", "", "PEM file of the CA that signed the nodes' certificates (LOCKSTEP_CACERT)")
 	f.StringVar(&a.clientCert, "client-cert", "", "PEM file of a client certificate (LOCKSTEP_CLIENT_CERT)")
 	f.StringVar(&a.clientKey, "client-key", "", "PEM file of the client's private key (LOCKSTEP_CLIENT_KEY)")

@@ -144,7 +144,7 @@ func parseCredentials(content []byte) (map[string]string, error) {
 	}
 	hasKey := variables[idVariable] != "" && variables[secretVariable] != ""
 	if !hasKey && variables[tokenVariable] == "" && variables[certVariable] == "" && variables[roleVariable] == "" {
-		return nil, fmt.Errorf("has no credentials: set %s and %s there", idVariable, secretVariable)
+		return nil, fmt.Errorf("has no credentials: set %s and %s in that file", idVariable, secretVariable)
 	}
 	return variables, nil
 }

@@ -73,7 +73,7 @@ func EnumVar[T ~string](cmd *cobra.Command, p *T, flag string, words []T, usage 
 // GrantTokenVar defines --grant-token.
 func GrantTokenVar(cmd *cobra.Command, tokens *[]string) {
 	cmd.Flags().StringArrayVar(tokens, "grant-token", nil,
-		"token of a new grant that has not reached all nodes yet, repeatable")
+		"grant token, which lets you use a new grant before it has reached all nodes; repeatable")
 }
 
 // DryRunVar defines --dry-run.

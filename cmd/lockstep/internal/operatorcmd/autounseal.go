@@ -17,8 +17,9 @@ import (
 func (a commands) operatorAutoUnseal() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "auto-unseal", Short: "Show and manage the keys that unseal nodes automatically", Args: cobra.NoArgs,
-		Long: `Shows the provider keys that unseal nodes at startup. Key shares always work too, and are the only way to
-unseal after 'lockstep operator seal'. 'lockstep status' shows whether each node could unseal itself.`,
+		Long: `Shows the keys that unseal nodes automatically at startup. Each key belongs to an auto-unseal provider,
+such as a TPM, an HSM or another KMS. You can always unseal a node manually with key shares instead. After
+'lockstep operator seal', you must use key shares. 'lockstep status' shows whether each node could unseal itself.`,
 		Example: "  lockstep operator auto-unseal\n  lockstep operator auto-unseal -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -56,10 +57,10 @@ func (a commands) autoUnsealAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node",
 		Args: keyshares.Args,
-		Long: `Enables auto-unseal. The provider comes from the auto_unseal setting of the first node in --addr.
-This requires a threshold of key shares, because anyone who can use the provider and has a data directory or backup
-can then read everything. Shares are read from hidden prompts, standard input (one per line), or arguments, which other
-users of this machine can see while the command runs.`,
+		Long: `Enables auto-unseal. The provider comes from the auto_unseal setting of the first node in --addr. This
+requires a threshold of key shares, because anyone who can use the provider and has a data directory or backup can
+then read everything. Enter the shares at hidden prompts, on standard input (one per line), or as arguments. Other
+users of this machine can see arguments while the command runs.`,
 		Example: "  lockstep operator auto-unseal add\n  lockstep operator auto-unseal add < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -82,8 +83,9 @@ func (a commands) autoUnsealRemove() *cobra.Command {
 	r := ceremony.RemoveAutoUnsealRequest{}
 	cmd := &cobra.Command{
 		Use: "remove PROVIDER-KEY", Short: "Stop unsealing with a provider's key",
-		Long: `Removes a provider's key, by the name that 'lockstep operator auto-unseal' shows. The key still opens older
-backups and copies of data directories. If it may have leaked, run 'lockstep operator rekey'.`,
+		Long: `Stops nodes from unsealing with an auto-unseal key. Specify the key by the name that
+'lockstep operator auto-unseal' shows. The removed key can still decrypt older backups and copies of data directories.
+If the key may have leaked, run 'lockstep operator rekey'.`,
 		Example: "  lockstep operator auto-unseal remove file:0f8a4c2be1d36975",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRemoveAutoUnseal, (*client.Client).RemoveAutoUnseal), &r,
@@ -93,10 +95,10 @@ backups and copies of data directories. If it may have leaked, run 'lockstep ope
 func (a commands) autoUnsealKeyFile() *cobra.Command {
 	return &cobra.Command{
 		Use: "key-file FILE", Short: "Create a local key file for auto_unseal", Args: cli.Exactly("FILE"),
-		Long: `Creates a file with a random 256-bit key, which only its owner can read. An existing file is
-never overwritten. A node whose configuration has 'auto_unseal: file:FILE' unseals with it once
-'lockstep operator auto-unseal add' has been run. Anyone who has the file and a copy of a data directory or
-backup can read everything, so store them separately.`,
+		Long: `Creates a file with a random 256-bit key. Only the owner of the file can read it. An existing file is
+never overwritten. To use the key for auto-unseal, set 'auto_unseal: file:FILE' in the node's configuration, and then
+run 'lockstep operator auto-unseal add'. Anyone who has the file and a copy of a data directory or backup can read
+everything, so store the key file separately from the data.`,
 		Example: "  lockstep operator auto-unseal key-file /etc/lockstep/unseal.key",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := provider.WriteFile(args[0]); err != nil {

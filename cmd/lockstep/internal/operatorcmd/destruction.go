@@ -19,11 +19,11 @@ func (a commands) operatorDestruction() *cobra.Command {
 	status := cli.Harmless(&cobra.Command{
 		Use: "status [KEY]", Short: "Show which nodes may still have encrypted material of deleted keys",
 		Args: cli.AtMost("KEY"),
-		Long: `A deleted key is gone from every node's memory, but its encrypted material remains in the Raft log and in
-older snapshots and backups. Anyone with one of these copies and a threshold of key shares can decrypt the material.
-A rekey does not protect older backups, because the old shares still open them.
-This command shows whether each node has copies from before the deletion, and when they go away. A node that does
-not report is shown as not known.
+		Long: `A deleted key is gone from every node's memory, but its encrypted material remains in the Raft log and
+in older snapshots and backups. Anyone with one of these copies and a threshold of key shares can decrypt the
+material. Replacing the key shares (a rekey) does not protect older backups, because the old shares can still decrypt
+those backups. This command shows whether each node has copies from before the deletion, and when those copies will be
+removed. If a node does not respond, its status is shown as "not known".
 
 KEY is the ID or ARN of a deleted key. Without KEY, the command lists the keys deleted in the last seven days.
 Older deletions are looked up in the audit log. Manual backups and disk images are not tracked.`,

@@ -31,15 +31,18 @@ type failoverCommand struct {
 	drill, yes bool
 }
 
-const siteFailoverHelp = `Promotes the nodes of the surviving SITE to voters. It needs a threshold of the key
-shares and the address of one of those nodes, but no leader and no credentials. No node is stopped or sealed.
+const siteFailoverHelp = `Promotes the nodes of the surviving SITE to voters. The command requires the threshold
+number of key shares and the address of a node at SITE. It works without a leader and without credentials. No node is
+stopped or sealed.
 
-First make sure that the other site is down. If it is only cut off, it keeps serving and changing its own copy of
-the data until the link is back. The command refuses while any node that it can reach has a leader.
+First make sure that the other site is down. If that site is running but disconnected, it keeps serving and changing
+its own copy of the data until the network recovers. The command refuses to fail over if any reachable node still has
+a leader.
 
-Changes that had not been replicated, including revocations, are missing afterwards. The command shows the
-affected period and asks for confirmation. Nodes that do not participate in the failover are "left behind". Keep
-their data directories for 'lockstep operator site rejoin'.`
+After the failover, the cluster lacks any changes that had not been replicated to SITE, including revocations. The
+command shows the period from which changes may be missing, and asks for confirmation. Nodes that do not participate
+in the failover are reported as "left behind". Keep their data directories, so that you can recover the missing
+changes later with 'lockstep operator site rejoin'.`
 
 func (a commands) siteFailover(help string) *cobra.Command {
 	f := &failoverCommand{}
@@ -158,7 +161,8 @@ func (f *failoverCommand) leaderInSight(ctx context.Context, plan *ceremony.Fail
 			// Nodes that were started empty may have formed a cluster without keys, which is no rival.
 			if n.LeaderName != "" && n.Initialized {
 				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so the other nodes are up. If %s is "+
-					"only cut off, wait for the network to recover, or stop the other nodes first",
+					"only cut off from those nodes, wait for the network to recover, or stop the other nodes "+
+					"first",
 					n.Name, n.LeaderName, sitename.Or(f.site, plan.From))
 			}
 			mayElect = mayElect || slices.Contains(plan.LeftBehind, n.Name)

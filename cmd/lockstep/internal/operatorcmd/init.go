@@ -28,11 +28,12 @@ func (a commands) operatorInit() *cobra.Command {
 		Long: `Generates a new cluster's keys, and prints the unseal shares and the first access key. They are printed only
 once and are not stored. Give each share to a different person, or keep it in a different place.
 
-A cluster that was just started needs a moment to form. The command waits for it, for up to 2 minutes, and
-reports on standard error what it is waiting for.
+A cluster that was just started needs a moment to form. The command waits for up to 2 minutes, and reports on standard
+error what it is waiting for.
 
-To run it from another machine, pass the node's init_token in LOCKSTEP_INIT_TOKEN or --init-token. If you lose
-the output, start over by passing --again and the init token. This works only until the cluster is first unsealed.
+To run the command from a machine other than the node, pass the value of the node's init_token setting in
+LOCKSTEP_INIT_TOKEN or --init-token. If you lose the output, start over by passing --again and the init token. You can
+use --again only until the cluster is first unsealed.
 
 To encrypt the shares, pass --recipient once for each holder. Each share is then printed as an age file
 (https://age-encryption.org) that only its holder can open:

@@ -45,9 +45,10 @@ possible.`,
 func (a commands) operatorLevelTake() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "take", Short: "Finalize the upgrade now, which prevents a rollback", Args: cobra.NoArgs,
-		Long: `Moves the cluster to the level of the newest release that every node runs, even after
-'lockstep operator level hold'. The new features become available immediately, and no node can roll back. The
-command fails if a node runs an earlier release or does not answer.`,
+		Long: `Finalizes an upgrade by raising the cluster's feature level to the highest level that all nodes
+support. The command works even if you postponed finalization with 'lockstep operator level hold'. The new features
+become available immediately, and nodes can no longer roll back to the previous release. The command fails if a node
+runs an earlier release or does not answer.`,
 		Example: "  lockstep operator level take",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTakeLevel, cli.NoRequest(a.takeLevel)),
@@ -97,8 +98,8 @@ func (a commands) operatorLevelHold() *cobra.Command {
 	var r kms.HoldLevelRequest
 	cmd := &cobra.Command{
 		Use: "hold", Short: "Stay at the current level, so that rollback remains possible", Args: cobra.NoArgs,
-		Long: `Stops the cluster from finalizing an upgrade (moving to the next level) automatically, so that nodes
-can still roll back to the previous release. The hold lasts until you run this command with --off, or run
+		Long: `Stops the cluster from automatically finalizing an upgrade (enabling the new release's features), so
+that nodes can still roll back to the previous release. The hold lasts until you run this command with --off, or run
 'lockstep operator level take'.`,
 		Example: "  lockstep operator level hold\n  lockstep operator level hold --off",
 	}

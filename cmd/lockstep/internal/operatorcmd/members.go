@@ -24,8 +24,8 @@ import (
 func (a commands) operatorMembers() *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{
 		Use: "members", Short: "List the nodes of the cluster", Args: cobra.NoArgs,
-		Long: `Lists the nodes of the cluster. On a sealed node it needs an operator's client certificate
-(--client-cert, --client-key) instead of an access key.`,
+		Long: `Lists the nodes of the cluster. If the node that you connect to is sealed, the command requires an
+operator's client certificate (--client-cert, --client-key) instead of an access key.`,
 		Example: "  lockstep operator members\n  lockstep operator members -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -69,13 +69,13 @@ func (a commands) operatorAllow() *cobra.Command {
 	var r kms.AllowMemberRequest
 	cmd := &cobra.Command{
 		Use: "allow NAME", Aliases: []string{"add"}, Short: "Let a new or removed node join ('add' is the same)",
-		Long: `Allows a node to join if it is new, was removed, or has a new certificate key. Then start the
-node with any member's address in its peers setting. It joins automatically, and becomes a voter once it has
-caught up.
+		Long: `Allows a node to join if it is new, was removed, or has a new certificate key. After you run this
+command, add the address of any cluster member to the peers setting of the joining node, and start that node. The node
+joins automatically, and becomes a voter once it has caught up.
 
-The certificate key of a removed node is refused under any name, so give a new node a new certificate. To
-readmit a removed machine, pass its key fingerprint with --key. That machine's log and status show the full
-command.`,
+The cluster rejects any certificate that uses the key of a removed node, even if the node name is different. Create a
+new certificate for each new node. To readmit a removed machine, pass its key fingerprint with --key. The log and
+status output of the removed node show the exact command to run.`,
 		Example: "  lockstep operator allow node-4\n  lockstep operator allow node-4 --key SHA256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
 	}
 	cmd.Flags().StringVar(&r.Key, "key", "", "fingerprint of a removed node's certificate key to accept again: SHA256:...")
@@ -90,9 +90,9 @@ func (a commands) operatorRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a node, and block its name and certificate key", Args: cli.Exactly("NAME"),
 		Long: `Removes a node and reports how many failures the cluster can then survive. On a terminal it asks for
-confirmation. The node seals itself when it learns of its removal. With --wait all, the command returns only
-when the node can no longer serve: immediately if it is reachable, otherwise when its lease (the time it may serve
-without the leader) expires.
+confirmation. The node seals itself when it learns of its removal. With --wait all, the command returns only after the
+node has stopped serving requests. A reachable node stops immediately. An unreachable node stops when its lease (its
+time-limited permission to serve) expires.
 
 The leader first contacts the voters that would remain, and refuses the removal unless a majority of them answers.`,
 		Example: "  lockstep operator remove node-4\n  lockstep operator remove node-4 --wait all",
@@ -121,9 +121,10 @@ func (a commands) operatorDemote() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "demote NAME", Short: "Make a node a non-voter; it keeps serving", Args: cli.Exactly("NAME"),
-		Long: `Makes a node a non-voter until 'lockstep operator promote'. It keeps serving all requests, but changes no
-longer wait for its disk. Use this for a node that is distant, slow, or about to be stopped for a long time.
-The command reports how many failures the cluster can then survive, and asks for confirmation on a terminal.`,
+		Long: `Makes a node a non-voter until you run 'lockstep operator promote'. The node keeps serving all
+requests, but no longer counts toward the quorum for writes. Use this for a node that is distant, slow, or about to be
+stopped for a long time. The command reports how many failures the cluster can then survive, and asks for confirmation
+on a terminal.`,
 		Example: "  lockstep operator demote node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return removeVoter(cmd.Context(), a, args[0], "demote", "has no vote", yes, demoteMember,
@@ -181,10 +182,10 @@ func (a commands) operatorReplace() *cobra.Command {
 	var within time.Duration
 	cmd := &cobra.Command{
 		Use: "replace OLD NEW", Short: "Replace a node with a new one", Args: cli.Exactly("OLD", "NEW"),
-		Long: `Lets the node NEW join, waits until it is a voter and is unsealed, and only then removes OLD.
-Start and unseal NEW before or while the command runs, with the address of any member in its peers. If the
-command is interrupted, run it again to resume. You do not need this command for a node that only lost its disk:
-start it with an empty data directory and its old name.`,
+		Long: `Lets the node NEW join, waits until it is a voter and is unsealed, and only then removes OLD. In the
+configuration of NEW, set peers to the address of any cluster member. Start and unseal NEW either before you run the
+command or while the command is waiting. If the command is interrupted, run it again to resume. You do not need this
+command for a node that only lost its disk: start that node with an empty data directory and its old name.`,
 		Example: "  lockstep operator replace node-2 node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] == args[1] {
@@ -195,7 +196,8 @@ start it with an empty data directory and its old name.`,
 			return a.replaceMember(ctx, args[0], args[1])
 		},
 	}
-	cmd.Flags().DurationVar(&within, "within", time.Hour, "give up after this long; OLD is not removed")
+	cmd.Flags().DurationVar(&within, "within", time.Hour, "maximum time to wait for the new node; on a timeout, the "+
+		"old node is not removed")
 	return cli.Calls(cmd, "ReadMembers", "AllowMember", "RemoveMember")
 }
 

@@ -24,19 +24,22 @@ type closeMethod = cli.Method[ceremony.OpenItemsRequest, ceremony.OpenItemsAnswe
 
 func (a commands) operatorOpenItem() *cobra.Command {
 	return cli.Group("open-item", "Review changes that were not merged after a failover",
-		`After a failover or recovery, a rejoin merges changes from the nodes that did not take part in it. An open
-item is a change that was not applied automatically. It stays open until you accept it, repeat the change
-manually, or dismiss it. Open items require feature level 5 ('lockstep operator level').`,
+		`After a failover or recovery, the nodes that did not take part may have changes that the cluster lacks. These
+changes are merged when the nodes rejoin. A change that is not merged automatically is recorded for your review as an
+"open item". The item stays open until you accept it, repeat the change manually, or dismiss it. Open items require
+feature level 5 ('lockstep operator level').`,
 		a.openItemList(),
 		cli.Calls(a.openItemClose("accept", "Apply open items", (*client.Client).AcceptOpenItems,
-			`Applies open items (unmerged changes) that grant access, such as new credentials and permissions.
-Review them first, because their author may have lost access since. --all skips items that cannot be accepted. The
+			`Applies open items that grant access, such as new credentials and permissions. An open item is a change
+that was not merged automatically when nodes rejoined after a failover or recovery. Review each item first, because
+the person who made the change may no longer be authorized. --all skips items that cannot be accepted. The
 LockstepOperator policy does not allow this command.`),
 			"AcceptOpenItems", "ListOpenItems"),
 		cli.Calls(a.openItemClose("dismiss", "Close open items without applying them",
 			(*client.Client).DismissOpenItems,
-			`Closes open items (unmerged changes) without applying them. If you dismiss a revocation, the cluster
-continues to allow the access.`), "DismissOpenItems", "ListOpenItems"))
+			`Closes open items without applying them. An open item is a change that was not merged automatically when
+nodes rejoined after a failover or recovery. If you dismiss an item that revokes access, that access remains
+allowed.`), "DismissOpenItems", "ListOpenItems"))
 }
 
 func (a commands) openItemList() *cobra.Command {
@@ -100,7 +103,7 @@ func (a commands) openItemClose(verb, short string, method closeMethod, help str
 			}))
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, verb+" all items, after listing them and asking")
+	cmd.Flags().BoolVar(&all, "all", false, verb+" all items, after listing them and asking for confirmation")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return a.WriteFlags(cmd)
 }

@@ -98,9 +98,9 @@ func (a commands) operatorCancel() *cobra.Command {
 func (a commands) operatorSeal() *cobra.Command {
 	var r kms.SealRequest
 	cmd := &cobra.Command{
-		Use: "seal", Short: "Seal the node at the first address, or every node", Args: cobra.NoArgs,
-		Long: "Seals a node: running requests get 5 s to finish, then every key is wiped from its memory.\nOnly " +
-			"key shares unseal it again, even after a restart.",
+		Use: "seal", Short: "Seal the first node in --addr, or every node", Args: cobra.NoArgs,
+		Long: "Seals a node: running requests get 5 s to finish, then every key is wiped from its memory.\nYou must " +
+			"then unseal the node with key shares. Auto-unseal does not apply, even after a restart.",
 		Example: "  lockstep operator seal --addr https://node2:8200\n  lockstep operator seal --cluster",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("site") {
@@ -135,8 +135,8 @@ func (a commands) operatorSeal() *cobra.Command {
 func (a commands) operatorStatus() *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show each node's health and unseal progress", Args: cobra.NoArgs,
-		Long: "Shows the health and seal status of the node at each address. No credentials are needed. Exit " +
-			"status 1 when no node answers.",
+		Long: "Shows the health and seal status of the node at each address. No credentials are needed. The exit " +
+			"status is 1 if no node responds.",
 		Example: "  lockstep operator status\n  lockstep operator status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := statuscmd.QueryNodes(cmd.Context(), a.App)
@@ -162,8 +162,9 @@ func (a commands) operatorCancelCollect() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel-collect COLLECTION_ID", Short: "Discard the shares collected for a ceremony",
 		Args: cli.Exactly("COLLECTION_ID"),
-		Long: `Wipes the key shares that holders have submitted with --collect. It needs no credentials. The
-collection ID is printed whenever a holder submits a share or uses --preview.`,
+		Long: `Discards the key shares submitted so far to a command that was run with --collect, such as
+'lockstep operator rekey'. That command prints the collection ID whenever a holder submits a share or passes
+--preview. You do not need credentials to cancel a collection.`,
 		Example: "  lockstep operator cancel-collect 5xq2mwn7hdlcbk3t4yafr6ejuz@node1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()

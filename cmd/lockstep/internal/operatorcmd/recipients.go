@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/recipient"
 )
 
-const recipientHelp = "age or SSH public keys of one holder, or a file of them; once for each holder"
+const recipientHelp = "encrypt one share to these public keys (age or SSH format, or a file of keys); repeat for " +
+	"each share holder"
 
 const maxKeysFileBytes = 1 << 20
 

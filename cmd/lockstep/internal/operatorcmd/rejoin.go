@@ -23,8 +23,9 @@ import (
 )
 
 const siteRejoinHelp = `Brings back the nodes of SITE after a failover to another site. First start those nodes with
-their old data directories. The command adds the keys and secrets that only those nodes have. It applies their
-revocations in a way that you can undo. The nodes then join as non-voters.`
+their old data directories. Keys and secrets that exist only on those nodes are copied to the cluster. Access that was
+revoked on those nodes is also revoked in the cluster, and you can undo each of these revocations. The nodes then join
+as non-voters.`
 
 func (a commands) siteRejoin(help string) *cobra.Command {
 	var r ceremony.RejoinSiteRequest
@@ -34,15 +35,17 @@ func (a commands) siteRejoin(help string) *cobra.Command {
 		Args: cli.AtLeast("SITE"),
 		Long: help + `
 
-The command also applies the other changes made on those nodes. However, a change that grants access, destroys data
-or causes a conflict is only recorded for your review, as an "open item". --yes does not accept open items: see
-'lockstep operator open-item --help'. Open items do not change the exit status.
+The command also applies the other changes that were made on the returning nodes. However, a change that grants
+access, destroys data or causes a conflict is only recorded for your review, as an "open item". --yes does not accept
+open items: see 'lockstep operator open-item --help'. Open items do not change the exit status.
 
-The command reads a threshold of the key shares that those nodes had, lists the changes, and asks for confirmation.
-It is safe to interrupt and to repeat, and exits with 1 while a node is not merged or has not joined.
+The command reads the threshold number of key shares, lists the changes, and asks for confirmation. Use the shares
+that were valid on the returning nodes. You can safely interrupt the command and run it again. The exit status is 1 if
+any node has not yet joined or still has unmerged data.
 
-Each node keeps a copy of its data from before the rejoin (its "former state"). The copy is deleted 30 days after
-you merge it or abandon it with --give-up. Abandoned keys are then lost permanently.`,
+Each returning node keeps a copy of its data from before the rejoin (its "former state"). The copy is deleted 30 days
+after you merge it or abandon it with --give-up. Keys that exist only in an abandoned copy are then lost
+permanently.`,
 		Example: `  lockstep operator site rejoin a --dry-run
   lockstep operator site rejoin a --yes < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,7 +64,7 @@ you merge it or abandon it with --give-up. Abandoned keys are then lost permanen
 				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
 				if kms.CodeOf(err) == kms.CodeSealed {
 					return 0, errors.New("the nodes at these addresses are sealed: send the command to the nodes " +
-						"that took over; only those nodes must be unsealed")
+						"that took over in the failover; the returning nodes do not need to be unsealed")
 				}
 				if err != nil {
 					return 0, err
@@ -86,7 +89,8 @@ you merge it or abandon it with --give-up. Abandoned keys are then lost permanen
 	f := cmd.Flags()
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would change, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
-	f.StringSliceVar(&r.GiveUp, "give-up", nil, "abandon this `NODE`'s data that cannot be merged; repeatable")
+	f.StringSliceVar(&r.GiveUp, "give-up", nil, "if data on this `NODE` cannot be merged into the cluster, abandon "+
+		"that data; repeatable")
 	return g.AddFlags(cli.Calls(cmd, "RejoinSite"))
 }
 

@@ -23,13 +23,12 @@ func (a commands) operatorRekey() *cobra.Command {
 	r, g := ceremony.RekeyRequest{}, &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
 		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: keyshares.Args,
-		Long: `Generates new key shares, a new root key and a new keyring key. The command
-needs a threshold of the current shares. Enter them at hidden prompts, on
-standard input (one per line), or as arguments. Other users of this machine can
-see arguments while the command runs. The new shares are printed only once and
-are not stored.
+		Long: `Generates new key shares. It also generates a new root key and keyring key, which are the internal keys
+that encrypt the cluster's stored data. The command needs a threshold of the current shares. Enter them at hidden
+prompts, on standard input (one per line), or as arguments. Other users of this machine can see arguments while the
+command runs. The new shares are printed only once and are not stored.
 
-The new shares cannot unseal yet, and the current ones stay valid. Each holder confirms receipt with
+Until you finish the rekey, only the current shares can unseal nodes. Each holder confirms receipt of a new share with
 'lockstep operator rekey prove'. Then 'lockstep operator rekey finish' activates the new shares, or
 'lockstep operator rekey cancel' discards them.
 
@@ -37,9 +36,9 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 (https://age-encryption.org) that only its holder can open:
 'age --decrypt --identity KEY share.age | lockstep operator rekey prove'.
 
-With --shares-only the root key and the keyring are kept. Use it only if you still trust the old holders.
-Anyone with the old shares and an old disk, backup or log can recover the root key, which also decrypts
-everything written later.`,
+With --shares-only, the root key and the keyring are not replaced. Use this flag only if you still trust the holders
+of the old shares. Anyone with the old shares and an old disk, backup or log can recover the root key, which also
+decrypts everything written later.`,
 		Example: "  lockstep operator rekey --shares 5 --threshold 3\n  lockstep operator rekey --shares 3 --threshold 2 < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -73,7 +72,8 @@ everything written later.`,
 	f.IntVar(&r.Shares, "shares", 5, "number of shares, up to 32")
 	f.IntVar(&r.Threshold, "threshold", 3, "number of shares needed to unseal")
 	f.StringArrayVar(&r.Recipients, "recipient", nil, recipientHelp)
-	f.BoolVar(&r.SharesOnly, "shares-only", false, "keep the root key and the keyring")
+	f.BoolVar(&r.SharesOnly, "shares-only", false, "replace only the key shares, and not the internal keys that "+
+		"encrypt stored data")
 	cmd.AddCommand(a.rekeyStatus(), a.rekeyProve(), a.rekeyFinish(), a.rekeyCancel())
 	return g.AddFlags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
 }
@@ -122,9 +122,10 @@ func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 func (a commands) rekeyStatus() *cobra.Command {
 	var share int
 	cmd := cli.Harmless(&cobra.Command{
-		Use: "status", Short: "Show the current and pending key shares, and which are proven", Args: cobra.NoArgs,
-		Long: `Shows the current and pending sets of key shares, and the numbers of the shares that are proven
-(confirmed by their holders). If the new shares were encrypted with --recipient, --share prints one of them again.`,
+		Use: "status", Short: "Show the current and pending key shares, and which are confirmed", Args: cobra.NoArgs,
+		Long: `Shows the current and pending sets of key shares, and lists the proven shares by number. A share is
+proven when its holder has confirmed receipt. If the new shares were encrypted with
+'lockstep operator rekey --recipient', use --share to print an encrypted share again.`,
 		Example: "  lockstep operator rekey status\n  lockstep operator rekey status --share 2 > share-2.age",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -180,8 +181,9 @@ same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. An unrea
 it learns of the change. On a terminal, the command asks for confirmation if a holder has not run
 'lockstep operator rekey prove'.
 
-The old shares will always open older backups and copies of data directories. Destroy the old shares once you no
-longer keep those backups and copies, and every node that missed a failover has been merged.`,
+The old shares can always decrypt older backups and copies of data directories. Keep the old shares for as long as you
+keep those backups and copies. If any nodes missed a failover, also keep the old shares until you have merged the data
+from those nodes. Then destroy the old shares.`,
 		Example: "  lockstep operator rekey finish\n  lockstep operator rekey finish < new-shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -255,8 +257,8 @@ func (a commands) confirmUnproven(p *ceremony.PendingRekey) error {
 
 func (a commands) rekeyCancel() *cobra.Command {
 	return cli.Command(a.App, &cobra.Command{Use: "cancel", Short: "Discard the new key shares; the current ones stay valid",
-		Long: `Discards the pending key shares. It also wipes any shares submitted with --collect to begin or finish
-a rekey. The current shares stay valid.`,
+		Long: `Cancels a rekey and discards the new key shares. The command also discards any shares that holders have
+submitted to 'rekey --collect' or 'rekey finish --collect'.`,
 		Example: "  lockstep operator rekey cancel"},
 		cli.NewEmptyOperation(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty,
 			opts ...client.Option) error {

@@ -21,12 +21,12 @@ func (a commands) operatorResetKeyPolicy() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset-key-policy KEY [SHARE...]", Short: "Reset the policy of a key that nobody can manage",
 		Args: cli.Between(1, 33, "KEY"),
-		Long: `Replaces the policy of a key in any account with the default policy, which defers to
-that account's root user and identity policies. It needs a threshold of the key shares, from hidden
-prompts, standard input or arguments.
+		Long: `Replaces the policy of a key in any account with the default policy, which defers to that account's
+root user and identity policies. The command requires the threshold number of key shares. Enter them at hidden
+prompts, on standard input, or as arguments.
 
-Anyone who had access only through the old policy loses it. The old policy is printed, so that you can
-correct it and put it back. Grants stay, and so does a scheduled deletion.
+Anyone who had access only through the old policy loses that access. The old policy is printed, so that you can
+correct it and put it back. The command does not revoke the key's grants or cancel a scheduled deletion.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep operator reset-key-policy alias/payments
@@ -76,13 +76,14 @@ func policyLine(document string) string {
 func (a commands) operatorLockedKeys() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "locked-keys", Short: "List the keys that nobody can manage", Args: cobra.NoArgs,
-		Long: `Lists the keys of all accounts and regions whose policy nobody can change:
+		Long: `Lists keys whose key policy nobody can change, across all accounts and regions. Each key has one of
+these statuses:
 
   locked       no existing identity has permission to change the policy
   expiring     the key becomes locked after a date in the policy
-  conditional  this request fails a policy condition, such as an address or tag
+  conditional  the policy can be changed only if a condition is met, such as a required source address or tag
 
-'lockstep operator reset-key-policy' gives such a key its default policy.`,
+To restore the default policy of a listed key, run 'lockstep operator reset-key-policy'.`,
 		Example: "  lockstep operator locked-keys",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()

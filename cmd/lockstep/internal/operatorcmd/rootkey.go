@@ -23,11 +23,12 @@ func (a commands) operatorRootKey() *cobra.Command {
 but no credentials. All previous root access keys are deleted, in case they are compromised. The cluster must be
 unsealed.
 
-Use --tenant for an account other than the operator account. This also works for a suspended account. Users,
-roles, grants and policies that a thief added remain, so review them afterwards.
+Use --tenant for an account other than the operator account. The command also works for a suspended account. If the
+old access key was stolen, review the account's users, roles, grants and policies afterwards. The command does not
+remove anything that an attacker created.
 
-The shares come from hidden prompts, from standard input (one per line), or from arguments, which others on this
-machine can see while the command runs. The access key is printed only once.`,
+Enter the shares at hidden prompts, on standard input (one per line), or as arguments. Other users of this machine can
+see arguments while the command runs. The access key is printed only once.`,
 		Example: "  lockstep operator root-access-key\n" +
 			"  lockstep operator root-access-key --tenant 111122223333 < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -25,8 +25,9 @@ const switchoverPollInterval = 250 * time.Millisecond
 
 func (a commands) operatorSite() *cobra.Command {
 	return cli.Group("site", "Show the sites, and change which site has the voters",
-		`A site is a group of nodes that may fail together, such as a data center. Each node's site setting
-defines its site. Use switchover while the cluster has a leader, and failover when the voting site is lost.`,
+		`A site is a group of nodes that may fail together, such as a data center. To assign a node to a site, set
+'site' in the node's configuration. Use 'switchover' to move the voter roles to another site while the cluster has a
+leader. Use 'failover' if the site with the voters is lost.`,
 		statuscmd.SitesCommand(a.App), a.siteBound(), a.siteSwitchover(),
 		a.siteFailover(siteFailoverHelp), a.siteRejoin(siteRejoinHelp))
 }
@@ -36,10 +37,10 @@ func (a commands) siteBound() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "bound SITE DURATION", Short: "Set how long a site serves while it is cut off",
 		Long: `Sets a site's revocation bound: how long its nodes keep serving cryptographic requests while the site
-is disconnected, from 1s to 7d. During that time, the nodes still accept keys and credentials that have since been
-revoked. Specify 'default' to use the cluster's revocation_bound setting.
+is disconnected, from 1s to 7d. During that time, the nodes still accept keys and credentials that were revoked after
+the site was disconnected. Specify 'default' to use the cluster's revocation_bound setting.
 
-Set it beforehand: a site that is already cut off keeps the bound that it had.`,
+Set the bound before an outage. A site that is already disconnected keeps its previous bound until it reconnects.`,
 		Example: "  lockstep operator site bound b 3d\n  lockstep operator site bound b default",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSetSiteBound, (*client.Client).SetSiteBound), &r,
@@ -78,8 +79,8 @@ func (a commands) siteSwitchover() *cobra.Command {
 of them is the leader. The nodes of all other sites keep serving as standbys, without a vote. No requests or
 writes are lost.
 
-It needs a leader, and healthy, unsealed nodes at SITE. The cluster finishes the switch by itself, so the command is
-safe to interrupt and to repeat. To go back, switch over to the former site.
+The cluster must have a leader, and the nodes at SITE must be healthy and unsealed. The cluster finishes the switch by
+itself, so the command is safe to interrupt and to repeat. To go back, switch over to the former site.
 
 If the number of voters would drop below three, the command asks for confirmation. In scripts, pass --yes.`,
 		Example: "  lockstep operator site switchover b",
@@ -113,8 +114,10 @@ If the number of voters would drop below three, the command asks for confirmatio
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&within, "within", 5*time.Minute, "stop waiting after this long; the switch continues")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask, even if fewer than three voters remain")
+	cmd.Flags().DurationVar(&within, "within", 5*time.Minute, "stop waiting after this long; the switchover "+
+		"continues in the background")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if fewer than three voters would "+
+		"remain")
 	return cli.Calls(cmd, "SwitchoverSite", "ListSites")
 }
 
@@ -127,7 +130,7 @@ func (a commands) beginSwitchover(ctx context.Context, c *client.Client, site st
 		return answer, err
 	}
 	if !yes && !a.CanAsk() {
-		return nil, fmt.Errorf("nothing was changed without --yes: %w", err)
+		return nil, fmt.Errorf("nothing was changed, because this switchover must be confirmed with --yes: %w", err)
 	}
 	if !yes {
 		a.Say(refusal.Message)

@@ -12,25 +12,27 @@ import (
 
 func (a commands) operatorFailover() *cobra.Command {
 	return forUnnamedSite(a.siteFailover(
-		`Continues the cluster with the nodes that still run. It needs a threshold of the
-key shares and the address of a running node, but no leader and no credentials.
-With named sites, use 'lockstep operator site failover'.
+		`Restores service on the surviving nodes after the cluster has lost its quorum. The command requires the
+threshold number of key shares and the address of a running node. It works without a leader and without credentials.
+If your nodes are assigned to sites, use 'lockstep operator site failover'.
 
-First make sure that the other nodes are down. If they are only cut off, they
-keep serving and changing their own copy of the data until the network is back. The command
-refuses while any node that it can reach has a leader.
+First make sure that the other nodes are down. If they are running but disconnected, they keep serving and changing
+their own copy of the data until the network recovers. The command refuses to fail over if any reachable node still
+has a leader.
 
-Changes that had not been replicated, including revocations, are missing
-afterwards. The command shows the affected period and asks for confirmation.
-Nodes that do not participate in the failover are "left behind". Keep their data directories for
+After the failover, the cluster lacks any changes that had not been replicated to the surviving nodes, including
+revocations. The command shows the period from which changes may be missing, and asks for confirmation. Nodes that do
+not participate in the failover are reported as "left behind". Keep their data directories, so that you can recover
+the missing changes later with
 'lockstep operator rejoin'.`), "Continue with the surviving nodes when the majority is lost")
 }
 
 func (a commands) operatorRejoin() *cobra.Command {
 	return forUnnamedSite(a.siteRejoin(`Brings back the nodes that were left behind (did not take part in a failover
-or recovery). First start those nodes with their old data directories. The command adds the keys and secrets that
-only those nodes have. It applies their revocations in a way that you can undo. The nodes then rejoin with their
-previous voting roles. With named sites, use 'lockstep operator site rejoin'.`),
+or recovery). First start those nodes with their old data directories. Keys and secrets that exist only on those nodes
+are copied to the cluster. Access that was revoked on those nodes is also revoked in the cluster, and you can undo
+each of these revocations. The nodes then rejoin with their previous voting roles. If your nodes are assigned to
+sites, use 'lockstep operator site rejoin'.`),
 		"Bring back the nodes that a failover or recovery left behind")
 }
 

@@ -26,9 +26,9 @@ func (a commands) operatorUnseal() *cobra.Command {
 	var r client.UnsealRequest
 	cmd := &cobra.Command{
 		Use: "unseal [SHARE]", Short: "Submit a key share", Args: cli.AtMost("SHARE"),
-		Long: `Submits a key share to the first sealed node in the address list, and lists the other sealed
-nodes. The share is read from a hidden prompt, standard input (one per line), or the argument, which other users
-of this machine can see while the command runs.
+		Long: `Submits a key share to the first sealed node in the address list, and lists the other sealed nodes.
+Enter the share at a hidden prompt, on standard input (one share per line), or as an argument. Other users of this
+machine can see arguments while the command runs.
 
 With --cluster, the node that receives the shares relays them to every sealed node. An unsealed node can also relay
 shares. The command then lists the nodes that are still sealed after a few seconds. It fails if you submitted the
@@ -90,7 +90,7 @@ threshold number of shares and a node is still waiting for more.`,
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&r.Cluster, "cluster", false, "relay to every sealed node")
+	f.BoolVar(&r.Cluster, "cluster", false, "forward the key share to every sealed node")
 	f.StringVar(&r.AttemptID, "attempt", "", "ID of the unseal attempt; fails if a different attempt is in progress")
 	return cli.Calls(cmd, "Unseal")
 }

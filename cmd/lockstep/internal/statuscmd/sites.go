@@ -23,10 +23,11 @@ const siteHealthTimeout = 3 * time.Second
 func SitesCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show the sites, and how far each is behind", Args: cobra.NoArgs,
-		Long: `Shows each site's nodes and votes, how far it is behind the leader, and its revocation bound: how
-long it serves while it is cut off. It says which site the majority depends on, and what action is needed.
+		Long: `Shows the nodes, number of voters, replication lag and revocation bound of each site. The revocation
+bound is how long a site keeps serving requests while it is disconnected. The output also shows which site is required
+for a quorum, and any action that you need to take.
 
-It also works at a site that is cut off, until the site's revocation bound has passed. After that, use
+The command also works at a disconnected site, until the site's revocation bound has passed. After that, use
 'lockstep status'.`,
 		Example: "  lockstep operator site status\n  lockstep operator site status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {

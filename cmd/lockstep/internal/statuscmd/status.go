@@ -23,10 +23,11 @@ func (c *commands) status() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the cluster's status and any problems", Args: cobra.NoArgs,
 		Long: `Shows each node's role, health, lease, lag, audit log, disks, keys and backups, and warns about
-problems. The lease is how long a node may still serve without the leader. Health checks need no credentials. The
-details from metrics need the nodes' metrics_token, except on development nodes. With permission to list the
-members, the command also warns about members whose address was not given, and shows the sites. Exit status 1 when
-no node can serve cryptographic requests. For just health and unseal progress, use 'lockstep operator status'.`,
+problems. The lease is how long a node may still serve without the leader. Health checks need no credentials. To
+include the details that come from the nodes' metrics, pass --metrics-token. Development nodes do not require this
+token. If you have permission to list the cluster members, the command also shows the sites and warns about members
+that are missing from --addr. The exit status is 1 if no node can serve cryptographic requests. For just health and
+unseal progress, use 'lockstep operator status'.`,
 		Example: "  lockstep status\n  LOCKSTEP_METRICS_TOKEN=... lockstep status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := c.collectReport(cmd.Context())

@@ -32,10 +32,10 @@ func (c *commands) top() *cobra.Command {
 	var once bool
 	cmd := &cobra.Command{
 		Use: "top", Short: "Show live activity on each node", Args: cobra.NoArgs,
-		Long: `Polls every node's metrics and shows requests, errors and failures (server-side errors) per second, the
-latency of successful requests, CPU use and node state. On a terminal the table refreshes until you press q.
-Otherwise tables are printed one after another, or one object per line with -o json. It needs the nodes'
-metrics_token, except on development nodes.`,
+		Long: `Polls every node's metrics and shows the number of requests, errors and failures (server-side errors)
+per second. The table also shows CPU use, node state and the latency of successful requests. On a terminal the table
+refreshes until you press q. Otherwise tables are printed one after another. With -o json, the output is one JSON
+object per line. The command requires --metrics-token, except on development nodes.`,
 		Example: "  lockstep top\n  lockstep top --once --interval 5s\n  lockstep top -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < shortestInterval {
@@ -48,8 +48,8 @@ metrics_token, except on development nodes.`,
 			return c.watch(ctx, interval, once)
 		},
 	}
-	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "time between two readings")
-	cmd.Flags().BoolVar(&once, "once", false, "show one table, of one interval, and exit")
+	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "time between updates")
+	cmd.Flags().BoolVar(&once, "once", false, "measure for one interval, print the table and exit")
 	return c.addFlags(cli.Calls(cmd, "Metrics"))
 }
 
