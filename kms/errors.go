@@ -19,12 +19,12 @@ const (
 	CodeUnsupported Code = "unsupported_operation"
 	// the ciphertext cannot be decrypted; all causes give this same error
 	CodeInvalidCiphertext Code = "invalid_ciphertext"
-	// the ciphertext belongs to a different key than the request names
+	// the ciphertext was not encrypted with the key specified in the request
 	CodeIncorrectKey Code = "incorrect_key"
 	// the signature does not match the key, algorithm and message
 	CodeInvalidSignature Code = "invalid_signature"
 	CodeInvalidMac       Code = "invalid_mac" // the MAC does not match the key, algorithm and message
-	// the key identifier is malformed, or the operation does not accept its form
+	// the key identifier is malformed, or the operation does not accept this type of identifier
 	CodeInvalidKeyID     Code = "invalid_key_id"
 	CodeInvalidARN       Code = "invalid_arn"        // the ARN is malformed or belongs to another service
 	CodeInvalidAliasName Code = "invalid_alias_name" // the name is not a valid alias name
@@ -55,7 +55,7 @@ const (
 	// the key share is well-formed, but is not the value that was issued
 	CodeShareWrong      Code = "share_wrong"
 	CodeUnauthenticated Code = "unauthenticated" // the credentials are missing or wrong
-	// the change is irreversible; repeat it after approvers have signed the request that the message names
+	// the change is irreversible and needs approval; retry after approvers sign the approval request in the message
 	CodeApprovalRequired Code = "approval_required"
 	// no policy or grant allows the request, or a policy denies it
 	CodeAccessDenied     Code = "access_denied"
@@ -70,25 +70,26 @@ const (
 	CodeConflict Code = "conflict"
 	// the Idempotency-Key was already used for a different request
 	CodeIdempotencyMismatch Code = "idempotency_mismatch"
-	CodeAlreadyInitialized  Code = "already_initialized"  // the cluster is already initialized
-	CodeIndexNotReached     Code = "index_not_reached"    // the node has not reached the requested Lockstep-Min-Index yet
+	CodeAlreadyInitialized  Code = "already_initialized" // the cluster is already initialized
+	// the node has not yet applied the Raft index given in the Lockstep-Min-Index header
+	CodeIndexNotReached     Code = "index_not_reached"
 	CodeDryRun              Code = "dry_run"              // the request would have succeeded; a dry run changes nothing
 	CodeTooLarge            Code = "too_large"            // the body is larger than the node accepts
 	CodeUnsupportedEncoding Code = "unsupported_encoding" // the body is compressed, which is not supported
-	// a size or count limit is exceeded; a retry fails until something else changes
+	// a size or count limit is exceeded; reduce the request, free capacity or raise the limit before you retry
 	CodeLimitExceeded Code = "limit_exceeded"
-	// there are too many requests, or the cluster has no room to remember more results for idempotent retries
+	// there are too many requests, or the cluster's storage for the results of idempotent requests is full
 	CodeThrottled      Code = "throttled"
 	CodeNotInitialized Code = "not_initialized" // the cluster is not initialized yet
 	CodeSealed         Code = "sealed"          // the node is sealed and needs key shares to be unsealed
-	// the node has been out of contact with a majority for too long to use keys
+	// the node has stopped using keys because it has been disconnected from a majority of the nodes for too long
 	CodeNoLease Code = "no_lease"
 	// a majority of the nodes cannot be reached; nothing was changed
 	CodeNoQuorum      Code = "no_quorum"
 	CodeCannotConfirm Code = "cannot_confirm" // the node could not confirm that its state is up to date
 	// the audit record could not be written; nothing was changed unless the message says so
 	CodeAuditBlocked Code = "audit_blocked"
-	// the node is starting, stopping or quarantined, or a record is unreadable; the reason says which
+	// the node is starting, stopping or quarantined, or cannot read a stored record; see the reason field
 	CodeUnavailable Code = "unavailable"
 	// the change may or may not have been made; retry with the same Idempotency-Key
 	CodeOutcomeUnknown Code = "outcome_unknown"
@@ -96,27 +97,27 @@ const (
 	CodeInternal Code = "internal"
 
 	CodeCustomKeyStoreNotFound Code = "custom_key_store_not_found" // the key store does not exist
-	// the key store's connection does not allow the operation
+	// the operation is not allowed in the key store's current connection state, such as DISCONNECTED
 	CodeKeyStoreState Code = "custom_key_store_invalid_state"
 	// another key store has this name
 	CodeKeyStoreNameInUse Code = "custom_key_store_name_in_use"
 	// the key store cannot be deleted while it has keys
 	CodeKeyStoreHasKeys Code = "custom_key_store_has_keys"
-	// the key store's proxy did not encrypt or decrypt; the message says why, and a retry may succeed
+	// the external key store proxy failed to encrypt or decrypt; the message says why, and a retry may succeed
 	CodeKeyStoreFailed Code = "custom_key_store_failed"
 	// another key store has this endpoint and path
 	CodeXksURIInUse Code = "xks_proxy_uri_in_use"
-	// the proxy does not serve this node, or key_store_hosts does not allow its address
+	// the external key store proxy is unreachable, timed out, refused the request or is not in key_store_hosts
 	CodeXksUnreachable Code = "xks_proxy_unreachable"
-	// the proxy rejects the credential
+	// the external key store proxy rejected the authentication credential
 	CodeXksCredential Code = "xks_proxy_incorrect_credential"
-	// the proxy's path or TLS certificate is wrong
+	// the URI path or TLS certificate of the external key store proxy is wrong
 	CodeXksConfiguration Code = "xks_proxy_invalid_configuration"
-	// the proxy's response does not follow the specification
+	// the response from the external key store proxy does not follow the XKS specification
 	CodeXksResponse Code = "xks_proxy_invalid_response"
-	// another key of the key store uses this external key
+	// another Lockstep key in the same key store already uses this external key
 	CodeXksKeyInUse Code = "xks_key_in_use"
-	// the proxy does not know the external key
+	// the external key store proxy cannot find the external key
 	CodeXksKeyNotFound Code = "xks_key_not_found"
 	// the external key is not an enabled AES-256 key that encrypts and decrypts
 	CodeXksKeyInvalid Code = "xks_key_invalid_configuration"

@@ -57,12 +57,15 @@ var (
 	SecretBytes  = configured("secret_bytes", "max_secret_bytes_per_account", "bytes of secrets", AccountFull,
 		destroy)
 	SecretVersions = fixed("secret_versions", retention.MaxVersions, "versions", "secret", Problem,
-		destroy+", or let writes destroy the oldest with 'lockstep secret update --max-versions 100'")
+		destroy+", or run 'lockstep secret update --max-versions 100' to destroy the oldest versions "+
+			"automatically on each write")
 	Mounts  = fixed("mounts", 1000, "mounts", "account", Reminder, "remove unused ones with 'lockstep mount disable'")
 	Objects = configured("kmip_objects", maxKeys, "KMIP objects", Problem,
-		"have clients destroy unused objects; they count toward the limit while they can be restored")
+		"have clients destroy unused objects; a destroyed object counts toward the limit for as long as "+
+			"it can be restored")
 	KMIPCertificates = fixed("kmip_certificates", 8, "certificates", "KMIP client", Reminder,
-		"keep only the one in use with 'lockstep kmip client revoke --keep CERTIFICATE'")
+		"revoke all certificates except the one in use with 'lockstep kmip client revoke --keep "+
+			"CERTIFICATE'")
 )
 
 // Identities. Most values are those of AWS IAM.
@@ -94,16 +97,18 @@ var (
 	RoleTokens    = fixed("role_tokens", 5000, "renewable tokens", "role", Problem, endTokens)
 	AccountTokens = fixed("account_tokens", 20_000, "renewable tokens", "account", Problem, endTokens)
 	// The rest of AccountTokens is reserved for the roles that cannot fall back on a sealed token.
-	UnreservedTokens = fixed("unreserved_tokens", 10_000, "renewable tokens outside the reserve", "account", Reminder,
-		"above this limit, only periodic and limited-use tokens can be renewed. To make room, "+endTokens)
+	UnreservedTokens = fixed("unreserved_tokens", 10_000, "general-purpose renewable tokens", "account", Reminder,
+		"the remaining token capacity is reserved for periodic and limited-use tokens, so other "+
+			"new tokens are not renewable at this limit. To make room, "+endTokens)
 	RoleSecretIDs    = fixed("role_secret_ids", 5000, "secret ids", "role", Problem, deleteID)
 	AccountSecretIDs = fixed("account_secret_ids", 20_000, "secret ids", "account", Problem, deleteID)
 	Revocations      = fixed("revoked_sessions", 0, "revoked sessions", "revocation list", Problem,
-		"entries expire with their sessions. Until then, revoke sessions with 'lockstep role revoke-sessions' or "+
-			"'lockstep access-key deactivate', which do not add entries")
+		"a revoked session stays on the revocation list until the session expires. While the list is "+
+			"full, revoke sessions with 'lockstep role revoke-sessions' or 'lockstep access-key deactivate', "+
+			"which do not use the list")
 	Suspensions = fixed("suspensions", 20_000, "suspensions", "account", Problem,
-		"delete suspended users and roles, or run 'lockstep access resume' for people who can no longer sign in; "+
-			"each suspension counts toward the limit for another 30 days")
+		"delete suspended users and roles, or run 'lockstep access resume' for people who can no longer "+
+			"sign in anyway; a suspension still counts toward the limit for 30 days after it is lifted")
 )
 
 // The cluster.
@@ -117,6 +122,7 @@ var (
 		"remove unused ones with 'lockstep operator remove'")
 	UnsealKeys = fixed("auto_unseal_keys", MaxUnsealKeys, "auto-unseal keys", "cluster", Reminder,
 		"remove unused ones with 'lockstep operator auto-unseal remove'")
-	KeyringTerms = fixed("keyring_terms", MaxKeyringTerms, "keyring terms", "cluster", Reminder,
-		"do not rekey until the old keyring terms are retired; see 'lockstep operator rekey status'")
+	KeyringTerms = fixed("keyring_terms", MaxKeyringTerms, "storage encryption keys", "cluster", Reminder,
+		"each rekey adds a key that encrypts stored data, so do not rekey again until the old keys are "+
+			"retired; see 'lockstep operator rekey status'")
 )

@@ -21,7 +21,7 @@ import (
 type Node struct {
 	Name    string `yaml:"name" help:"this node's name, unique in the cluster and equal to the name in its certificate"`
 	DataDir string `yaml:"data_dir" help:"directory for the log, snapshots and node identity (created with mode 0700)"`
-	BaseDir string `yaml:"base_dir" help:"base directory for relative paths, relative to the configuration file"`
+	BaseDir string `yaml:"base_dir" help:"directory that relative paths in the configuration file start from"`
 
 	APIListen string   `yaml:"api_listen" help:"listen address for the API"`
 	APIAddr   string   `yaml:"api_addr" help:"URL at which clients reach this node's API"`
@@ -29,10 +29,10 @@ type Node struct {
 
 	VaultListen string `yaml:"vault_listen" help:"listen address for the Vault API (uses api_tls); off if empty"`
 
-	KMIPListen string   `yaml:"kmip_listen" help:"listen address for KMIP, which uses kmip_tls if set, or api_tls"`
+	KMIPListen string   `yaml:"kmip_listen" help:"listen address for KMIP (uses kmip_tls if set, otherwise api_tls)"`
 	KMIPTLS    TLSFiles `yaml:"kmip_tls" ca_file:"PEM file of the CA that KMIP clients use to verify this node"`
 
-	ClientCertificates bool     `yaml:"client_certificates" help:"ask API clients for a certificate, which the trust anchors of an account can map to a role"`
+	ClientCertificates bool     `yaml:"client_certificates" help:"let API clients authenticate with TLS certificates"`
 	Console            bool     `yaml:"console" help:"serve the web console at /ui/"`
 	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests with a faster parser than net/http"`
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"proxy IPs or CIDRs trusted for X-Forwarded-For"`
@@ -44,7 +44,7 @@ type Node struct {
 	KeyStoreCertFile string `yaml:"key_store_cert_file" help:"PEM file of a client certificate for key stores"`
 	KeyStoreKeyFile  string `yaml:"key_store_key_file" help:"PEM private key for key_store_cert_file"`
 
-	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"use HTTPS_PROXY for issuers and key stores too"`
+	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"also use HTTPS_PROXY for OIDC and key stores"`
 
 	PeerListen string   `yaml:"peer_listen" help:"listen address for other nodes (Raft, RPC and gossip)"`
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port at which the other nodes reach this one"`
@@ -54,15 +54,15 @@ type Node struct {
 
 	Site string `yaml:"site" help:"the data center or zone of this node; nodes of one site may fail together"`
 
-	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
+	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving while load balancers drain"`
 
 	LevelSoak time.Duration `yaml:"level_soak" help:"time from upgrading the last node until the upgrade is finalized"`
 
 	InitToken string `yaml:"init_token" help:"token required for non-loopback 'operator init'" secret:"true"`
 
 	MetricsListen string `yaml:"metrics_listen" help:"address for unauthenticated HTTP /metrics; off if empty"`
-	MetricsToken  string `yaml:"metrics_token" help:"bearer token for GET /metrics on the API's address; without one only a development node serves it there" secret:"true"`
-	MetricsKeys   int    `yaml:"metrics_keys" help:"how many of the most used keys get their own metric; all other keys share one"`
+	MetricsToken  string `yaml:"metrics_token" help:"bearer token that enables /metrics on api_listen" secret:"true"`
+	MetricsKeys   int    `yaml:"metrics_keys" help:"how many of the most used keys get their own usage series"`
 
 	Partition         string   `yaml:"partition" help:"ARN partition"`
 	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit ID of the operator account"`
@@ -81,7 +81,7 @@ type Node struct {
 	Raft   Raft   `yaml:"raft"`
 
 	// Dev marks a node of 'lockstep dev': it may serve plain HTTP, on loopback only.
-	Dev bool `yaml:"dev" help:"development node: plain HTTP on loopback"`
+	Dev bool `yaml:"dev" help:"run as a development node, which may serve plain HTTP on loopback addresses"`
 }
 
 // TLSFiles holds the paths of the PEM files for one TLS endpoint.
@@ -109,19 +109,22 @@ func (p *Peer) UnmarshalText(text []byte) error {
 
 // Audit says where audit records go.
 type Audit struct {
-	File       string        `yaml:"file" help:"file for the audit records (mode 0600), outside the data directory"`
-	Sinks      []string      `yaml:"sinks" help:"further sinks of the same records: file:/path, syslog+tcp://host:port, syslog+tls://host:port?ca_file=&cert_file=&key_file=, syslog+udp://host:port, stdout:"`
-	Durability string        `yaml:"durability" help:"when a record counts as written: write (survives the process) or fsync (survives power loss)"`
-	Timeout    time.Duration `yaml:"timeout" help:"time limit for a sink to write a record before it counts as failed"`
-	Require    int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
+	File  string   `yaml:"file" help:"file for the audit records (mode 0600), outside the data directory"`
+	Sinks []string `yaml:"sinks" help:"further sinks of the same records: file:/path, syslog+tcp://host:port, syslog+tls://host:port?ca_file=&cert_file=&key_file=, syslog+udp://host:port, stdout:"`
 
-	RequireFile bool `yaml:"require_file" help:"a regular file must accept each record; false risks losing records"`
+	Durability string `yaml:"durability" help:"'write' to survive a process crash, 'fsync' to survive power loss"`
 
-	MaxSize    int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 means never"`
-	MaxAge     time.Duration `yaml:"max_age" help:"rotation interval, counted from midnight UTC; 0 means never"`
-	Retain     time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 means forever"`
-	Compress   bool          `yaml:"compress" help:"compress rotated files with gzip, except for the newest; false if other programs read them as they are"`
-	RetainSize int64         `yaml:"retain_size" help:"total byte limit (deletes oldest files); 0: no limit"`
+	Timeout time.Duration `yaml:"timeout" help:"timeout for writing a record to an audit sink"`
+	Require int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
+
+	RequireFile bool `yaml:"require_file" help:"require each record to reach a regular file, to avoid losing records"`
+
+	MaxSize  int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 means never"`
+	MaxAge   time.Duration `yaml:"max_age" help:"rotation interval, counted from midnight UTC; 0 means never"`
+	Retain   time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 means forever"`
+	Compress bool          `yaml:"compress" help:"compress all rotated audit files except the newest with gzip"`
+
+	RetainSize int64 `yaml:"retain_size" help:"total bytes of audit files to keep (newest first); 0 means no limit"`
 }
 
 // Backup sets the schedule and the destination of automatic backups.
@@ -136,12 +139,14 @@ type Log = logs.Config
 
 // Raft tunes consensus. The defaults fit a local network.
 type Raft struct {
-	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
-	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
-	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
-	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
+	HeartbeatTimeout time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
+	ElectionTimeout  time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
+	CommitTimeout    time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
+
+	TrailingLogs uint64 `yaml:"trailing_logs" help:"log entries to keep after a snapshot, for slow followers"`
+
 	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept after a snapshot; 0 means no limit"`
-	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
+	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"new log entries needed to trigger a snapshot"`
 	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"log bytes that trigger a snapshot; 0 means no limit"`
 	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`

@@ -11,10 +11,10 @@ type Limits struct {
 	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"maximum number of keys per account, across all regions"`
 	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"REST and Vault API plaintext limit, 4096 to 65536"`
 
-	MaxKeyBytes    int64 `yaml:"max_key_bytes_per_account" help:"key storage per account; 0: automatic"`
-	MaxSecretBytes int64 `yaml:"max_secret_bytes_per_account" help:"secret storage per account"`
+	MaxKeyBytes    int64 `yaml:"max_key_bytes_per_account" help:"key storage in bytes per account; 0 is automatic"`
+	MaxSecretBytes int64 `yaml:"max_secret_bytes_per_account" help:"maximum bytes of secrets per account"`
 
-	MaxSecretValueBytes int `yaml:"max_secret_value_bytes" help:"maximum secret size, 32768 to 1048576"`
+	MaxSecretValueBytes int `yaml:"max_secret_value_bytes" help:"maximum secret size in bytes, 32768 to 1048576"`
 
 	RequestsPerSecond int `yaml:"requests_per_second" help:"per-identity rate limit on this node; 0 disables it"`
 	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 means requests_per_second"`

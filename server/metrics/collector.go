@@ -123,13 +123,20 @@ var nodeMetrics = []metricDef{
 		boolean(func(s *State) bool { return s.CanServeCrypto })),
 	gauge("can_write", "1 while this node can accept writes: it knows a leader and has no fault that blocks writes.",
 		boolean(func(s *State) bool { return s.CanWrite })),
-	gauge("audit_blocked", "1 while too few audit sinks accept records, so that all requests are refused.",
+	gauge("audit_blocked",
+		"1 while this node refuses all requests because too few audit sinks are accepting records.",
 		boolean(func(s *State) bool { return s.AuditBlocked })),
-	gauge("quarantined", "1 when this node's state differs from the majority's.",
+	gauge("quarantined",
+		"1 while this node is quarantined because its copy of the replicated data differs from the copy "+
+			"on a majority of nodes.",
 		boolean(func(s *State) bool { return s.Quarantined })),
-	gauge("digest_split", "1 while the nodes' states differ and no state has a majority, which blocks all writes.",
+	gauge("digest_split",
+		"1 while all writes are blocked because the nodes' copies of the replicated data differ and no "+
+			"majority agrees on one copy.",
 		boolean(func(s *State) bool { return s.DigestSplit })),
-	gauge("log_trouble", "1 while the Raft log cannot be written: an error, a hang, or too little free space.",
+	gauge("log_trouble",
+		"1 while the Raft log cannot be written because of an error, a stalled write or too little free "+
+			"space.",
 		boolean(func(s *State) bool { return s.LogTrouble })),
 	gauge("clock_synchronized", "1 while this node's clock is known to be within 10 seconds of the voters' median.",
 		boolean(func(s *State) bool { return s.ClockOK })),
@@ -137,13 +144,17 @@ var nodeMetrics = []metricDef{
 		"Offset of this node's clock from the voters' median; positive when ahead, 0 when unknown.",
 		func(s *State, _ time.Time, to emit) { to(s.ClockOffset.Seconds()) }),
 	gauge("time_ahead_seconds",
-		"How far the log's time is ahead of the voters' clocks, if by more than a minute; 0 while sealed.",
+		"How far the timestamps in the Raft log are ahead of the voters' clocks. The value is 0 if the "+
+			"difference is a minute or less, or if this node is sealed.",
 		seconds(func(s *State) time.Duration { return s.TimeAhead })),
 	gauge("deletions_held",
-		"Held deletions of keys and imported material, which an operator must release; 0 while sealed.",
+		"Number of scheduled deletions of keys or imported key material that are paused, for example "+
+			"after a restore, until an operator releases them. The value is 0 while this node is sealed.",
 		number(func(s *State) int { return s.Held })),
-	gauge("approvals_waiting", "Unapproved changes: request, deletion (before its date) or due_deletion; "+
-		"omitted while approvals are off or this node is sealed.",
+	gauge("approvals_waiting",
+		"Number of changes waiting for two-person approval. The kind label is \"request\" for approval "+
+			"requests, \"deletion\" for scheduled deletions that are not yet due, or \"due_deletion\" for "+
+			"deletions that are due. Omitted while approvals are off or this node is sealed.",
 		func(s *State, _ time.Time, to emit) {
 			if a := s.Approvals; a != nil {
 				to(float64(a.Pending), "request")
@@ -151,23 +162,28 @@ var nodeMetrics = []metricDef{
 				to(float64(a.Overdue), "due_deletion")
 			}
 		}, "kind"),
-	gauge("approvers", "Number of configured approvers and of required approvals; omitted while approvals are off or "+
-		"this node is sealed.",
+	gauge("approvers", "Number of approvers (kind=\"configured\") and number of approvals that a change needs "+
+		"(kind=\"required\"). Omitted while two-person approval is off or this node is sealed.",
 		func(s *State, _ time.Time, to emit) {
 			if a := s.Approvals; a != nil {
 				to(float64(a.Approvers), "configured")
 				to(float64(a.Required), "required")
 			}
 		}, "kind"),
-	gauge("key_versions_waiting", "Key versions that do not encrypt until other sites have them; 0 while sealed.",
+	gauge("key_versions_waiting",
+		"Number of new key versions that must replicate to other sites before they are used for "+
+			"encryption; 0 while this node is sealed.",
 		number(func(s *State) int { return s.Waiting })),
 	gauge("lease_remaining_seconds",
-		"Time until this node's lease expires unless it is renewed; 0 without a lease or while sealed.",
+		"Time left on this node's lease, which is its permission from the leader to serve requests. The "+
+			"value is 0 if the node has no lease or is sealed.",
 		seconds(func(s *State) time.Duration { return s.LeaseLeft })),
 	gauge("revocation_bound_seconds",
-		"This node's lease duration: the revocation bound of its site if set, or revocation_bound.",
+		"How long this node can keep serving requests without contact with the leader. This is the "+
+			"revocation_bound setting, unless the node's site has its own value.",
 		seconds(func(s *State) time.Duration { return s.RevocationBound })),
-	gauge("lag_seconds", "Age of this node's view of the state, as last confirmed by the leader.", seconds(func(s *State) time.Duration { return s.Lag })),
+	gauge("lag_seconds", "Time since the leader last confirmed that this node was up to date.",
+		seconds(func(s *State) time.Duration { return s.Lag })),
 	gauge("applied_index", "Raft index of the last command that this node has applied.", number(func(s *State) uint64 { return s.Applied })),
 	gauge("opened_index", "Raft index up to which this node has decrypted the state; 0 while it is sealed.",
 		number(func(s *State) uint64 { return s.Opened })),
@@ -176,8 +192,8 @@ var nodeMetrics = []metricDef{
 	gauge("old_key_records", "Live records still encrypted under keys that a rekey has replaced; omitted while sealed.",
 		number(func(s *State) int { return s.OldKeys })),
 	gauge("certificate_not_after_timestamp_seconds",
-		"Expiry time of the certificates in use for the API, the peer port and syslog collectors, and of their CAs. "+
-			"Also those of kmip_tls, and of the client certificate for key stores.",
+		"Expiry time of the TLS certificates and CAs that this node uses. Covers the API, the peer port, "+
+			"syslog collectors, KMIP and the client certificate for external key stores.",
 		each(func(s *State) []Certificate { return s.Certificates }, func(c Certificate) float64 { return float64(c.NotAfter.Unix()) },
 			func(c Certificate) []string { return []string{c.Name} }), "certificate"),
 	gauge("kmip_client_certificate_expiry_timestamp_seconds",
@@ -200,7 +216,8 @@ var clusterMetrics = []metricDef{
 	gauge("voters_healthy", "Members with a vote that recently reported to the leader as healthy; exported by the leader only.", number(func(s *State) int { return s.Cluster.HealthyVoters })),
 	gauge("members_sealed", "Members that report that they are sealed; exported by the leader only.",
 		number(func(s *State) int { return s.Cluster.Sealed })),
-	gauge("gossip_members", "Nodes that gossip believes to be up, this one included.", number(func(s *State) int { return s.Gossip.Members })),
+	gauge("gossip_members", "Number of nodes that are up according to the gossip protocol, including this node.",
+		number(func(s *State) int { return s.Gossip.Members })),
 	gauge("gossip_health_score", "This node's gossip health score: 0 is healthy, higher is worse.", number(func(s *State) int { return s.Gossip.Score })),
 	gauge("raft_state", "1 for the current Raft state of this node, 0 for the other states.",
 		func(s *State, _ time.Time, to emit) {
@@ -227,13 +244,13 @@ var storageMetrics = []metricDef{
 	gauge("bolt_file_bytes", "Size of the Raft log file.", number(func(s *State) int64 { return s.Bolt.FileBytes })),
 	gauge("bolt_free_pages",
 		"Free pages in the Raft log file.", number(func(s *State) int { return s.Bolt.FreePages })),
-	gauge("bolt_pending_pages", "Pages in the Raft log file that are free once older readers end.",
+	gauge("bolt_pending_pages", "Pages in the Raft log file that will be freed when older read transactions end.",
 		number(func(s *State) int { return s.Bolt.PendingPages })),
 	gauge("bolt_freelist_bytes",
 		"Memory used by the list of free pages.", number(func(s *State) int { return s.Bolt.FreelistBytes })),
 	counter("bolt_read_transactions_total",
 		"Read transactions on the Raft log file.", number(func(s *State) int { return s.Bolt.Reads })),
-	gauge("bolt_open_read_transactions", "Read transactions on the Raft log file that are open.",
+	gauge("bolt_open_read_transactions", "Open read transactions on the Raft log file.",
 		number(func(s *State) int { return s.Bolt.OpenReads })),
 	counter("bolt_writes_total", "Writes to the Raft log file.", number(func(s *State) int64 { return s.Bolt.Writes })),
 	counter("bolt_write_seconds_total",
@@ -248,8 +265,9 @@ var storageMetrics = []metricDef{
 		each(disks, func(d Disk) float64 { return float64(d.Free) }, diskLabels), "directory"),
 	gauge("disk_size_bytes", "Size of the file system that holds the directory.",
 		each(disks, func(d Disk) float64 { return float64(d.Size) }, diskLabels), "directory"),
-	gauge("disk_remaining_seconds", "Time until the file system that holds the directory is full at the rate of the "+
-		"last 6 hours; +Inf if usage is not growing, NaN in the first half hour.",
+	gauge("disk_remaining_seconds",
+		"Estimated time until the directory's file system is full, based on the last 6 hours of growth. "+
+			"The value is +Inf if usage is not growing, and NaN during the first half hour of measurement.",
 		each(disks, func(d Disk) float64 { return d.Left }, diskLabels), "directory"),
 }
 
@@ -264,7 +282,8 @@ func backupValue(read func(*ceremony.BackupAnswer) float64) func(*State, time.Ti
 
 var backupMetrics = []metricDef{
 	gauge("auto_unseal_ready",
-		"1 while this node could unseal itself after a restart; exported only by nodes with a provider.",
+		"1 while this node could unseal itself after a restart; exported only by nodes that have "+
+			"auto_unseal set.",
 		func(s *State, _ time.Time, to emit) {
 			if s.AutoUnseal != "" {
 				to(oneIf(s.AutoUnseal == ceremony.AutoUnsealReady))
@@ -281,7 +300,7 @@ var backupMetrics = []metricDef{
 		backupValue(func(b *ceremony.BackupAnswer) float64 { return float64(b.Bytes) })),
 	gauge("backup_overdue_seconds", "How long this node's scheduled backup has been overdue; 0 when none is due.",
 		backupValue(func(b *ceremony.BackupAnswer) float64 { return b.OverdueSeconds })),
-	gauge("backup_failed", "1 after this node's last scheduled backup failed, until a newer backup exists.",
+	gauge("backup_failed", "1 if this node's last scheduled backup failed and no newer backup exists.",
 		backupValue(func(b *ceremony.BackupAnswer) float64 { return oneIf(b.Failure != "") })),
 }
 
@@ -304,11 +323,14 @@ var workMetrics = []metricDef{
 	gauge("memory_used_bytes", "Memory in use after the last garbage collection.",
 		number(func(s *State) int64 { return s.Memory.Used })),
 	gauge("memory_swap_bytes",
-		"Swap that this node's memory may be written to, other than dm-crypt and zram devices; Linux only.",
+		"Size of the swap space that this node's memory can be written to, excluding dm-crypt and zram "+
+			"devices; Linux only.",
 		number(func(s *State) int64 { return s.Memory.Swap })),
 	counter("memory_shed_total", "Requests refused because this node was short of memory.",
 		number(func(s *State) uint64 { return s.Memory.Shed })),
-	gauge("scheduler_due_keys", "Keys with scheduled work that is due and not done; omitted while this node is sealed.",
+	gauge("scheduler_due_keys",
+		"Number of keys for which a scheduled operation is due but has not run; omitted while this node "+
+			"is sealed.",
 		each(dueWork, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
 	gauge("scheduler_overdue_seconds", "How long the oldest scheduled work has been due; 0 when no work is due.",
 		each(dueWork, func(d Due) float64 { return d.Oldest.Seconds() }, dueLabels), "event"),
@@ -316,7 +338,8 @@ var workMetrics = []metricDef{
 		each(func(s *State) []AccountUse { return s.Accounts }, func(a AccountUse) float64 { return a.Share },
 			func(a AccountUse) []string { return []string{a.Account, a.Limit} }), "account", "limit"),
 	gauge("limit_used_ratio",
-		"Highest fraction of a limit used by anything that it applies to; omitted while this node is sealed.",
+		"Fraction of a limit that is in use, measured for the resource that is closest to the limit; "+
+			"omitted while this node is sealed.",
 		each(func(s *State) []limits.Use { return s.Limits }, limits.Use.Ratio,
 			func(u limits.Use) []string { return []string{u.Limit.Name, u.Limit.Code} }), "limit", "warning"),
 	gauge("keys",
@@ -335,10 +358,14 @@ var auditMetrics = []metricDef{
 		each(sinks, func(k Sink) float64 { return oneIf(k.Healthy) }, sinkLabels), "sink"),
 	gauge("audit_sink_trouble", "1 while an audit sink's last write has failed, or its files cannot be synced, rotated, compressed or removed.", each(sinks, func(k Sink) float64 { return oneIf(k.Trouble) }, sinkLabels), "sink"),
 	gauge("audit_sequence", "Sequence number of this node's last audit record.", number(func(s *State) uint64 { return s.Audit.Sequence })),
-	counter("audit_folded_refusals_total", "Refusals of unauthenticated callers that were combined into a summary record.", number(func(s *State) uint64 { return s.Audit.Folded })),
-	gauge("audit_head_age_seconds", "Time since the head of this node's audit chain was signed, or since the node's "+
-		"start if it has not been.", secondsSince(func(s *State) time.Time { return s.Audit.Head })),
+	counter("audit_folded_refusals_total",
+		"Number of refused unauthenticated requests that were audited in a summary record instead of "+
+			"individually.", number(func(s *State) uint64 { return s.Audit.Folded })),
+	gauge("audit_head_age_seconds",
+		"Time since this node last signed the hash chain of its audit log. Before the first signature, "+
+			"the value is the node's uptime.", secondsSince(func(s *State) time.Time { return s.Audit.Head })),
 	gauge("audit_anchor_age_seconds",
-		"Age of this node's audit chain head in the replicated state, or the node's uptime if it knows none.",
+		"Age of this node's latest audit anchor, which is a checkpoint of its audit log stored in the "+
+			"cluster. If no anchor is known, the value is the node's uptime.",
 		secondsSince(func(s *State) time.Time { return s.Audit.Anchor })),
 }

@@ -51,10 +51,11 @@ const (
 
 var (
 	descKeyUses = prometheus.NewDesc("lockstep_key_uses_total",
-		`Uses of a key by successful cryptographic operations. The most used keys have their own series; `+
-			`all other keys share key_id "other".`, []string{"key_id"}, nil)
+		"Number of times that a key was used in successful cryptographic operations. The most used keys "+
+			"have their own series; all other keys share key_id \"other\".", []string{"key_id"}, nil)
 	descPendingUse = prometheus.NewDesc("lockstep_key_pending_deletion_last_request_timestamp_seconds",
-		"When a request to use the key was last refused because it is pending deletion; only for the most recently requested keys.", []string{"key_id"}, nil)
+		"Time of the last request that was refused because the key is pending deletion. Exported only for "+
+			"the most recently requested keys.", []string{"key_id"}, nil)
 )
 
 func newKeyUses(limit int, now func() time.Time) *keyUses {

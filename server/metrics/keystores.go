@@ -40,15 +40,17 @@ func newKeyStores() *keyStores {
 			"Time that the proxy of an external key store took to respond, or to fail.", requestBuckets),
 			[]string{"key_store", "operation"}),
 		state: gauge("lockstep_key_store_info",
-			"Always 1. The label state is a key store's connection state.", "state"),
+			"Always 1. The state label gives the connection state of an external key store.", "state"),
 		healthy: gauge("lockstep_key_store_healthy",
 			"1 if a connected key store passed this node's last health check."),
 		managers: gauge("lockstep_key_store_managers",
-			"Key managers behind a connected key store, by the state that its proxy reports.", "state"),
+			"Number of external key managers in each state, as reported by the proxy of a connected key "+
+				"store.", "state"),
 		certificate: gauge("lockstep_key_store_certificate_expiry_timestamp_seconds",
-			"When the TLS certificate of a connected key store's proxy expires."),
+			"Expiry time of the TLS certificate of an external key store proxy. Exported only for connected "+
+				"key stores."),
 		credential: gauge("lockstep_key_store_credential_timestamp_seconds",
-			"When the credential of a key store was last changed."),
+			"Time of the last change to an external key store's credential."),
 	}
 }
 

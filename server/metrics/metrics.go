@@ -88,7 +88,8 @@ func New(o Options) *Metrics {
 			Help: "Requests refused before they reached an operation, by API (the door label) " +
 				"and outcome."}, []string{"door", "outcome"}),
 		scheduled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_scheduler_done_total",
-			Help: "Scheduled work on keys done by this node as leader, by CloudTrail event name and outcome."},
+			Help: "Number of scheduled key operations that this node ran as the leader, by CloudTrail event name " +
+				"and outcome."},
 			[]string{"event", "outcome"}),
 		appendDuration: prometheus.NewHistogram(histogram("lockstep_log_append_duration_seconds",
 			"Time to append a batch of entries to the Raft log and make it durable.", diskBuckets)),
@@ -101,7 +102,8 @@ func New(o Options) *Metrics {
 		pendingRefused: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_pending_deletion_requests_total",
 			Help: "Authorized requests that were refused because the key is pending deletion."}),
 		withoutSite: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_key_versions_without_site_total",
-			Help: "Key versions that this node activated although an unreachable site may lack them."}),
+			Help: "Number of new key versions that this node activated without confirmation that an unreachable " +
+				"site had received them."}),
 	}
 	// Create the series up front, so that the first event shows as an increase.
 	for _, event := range kms.ScheduledEvents {

@@ -88,7 +88,8 @@ func newRequests(doors []string) *requests {
 			Help: "Completed requests, by operation (AWS name), API (the door label) and outcome (ok or " +
 				"error class)."}, labels),
 		duration: prometheus.NewHistogramVec(histogram("lockstep_request_duration_seconds",
-			"Time to serve a request, including its audit record and any wait for other nodes.",
+			"Time to serve a request, including the time spent writing its audit record and waiting for other "+
+				"nodes.",
 			requestBuckets), labels),
 	}
 	r.cells = make([]atomic.Pointer[cell], len(r.operations.names)*len(r.doors.names)*len(outcomes))
@@ -124,7 +125,8 @@ func newCryptoCounters() *cryptoCounters {
 		operations: operations(),
 		specs:      newLabelIndex(kms.KeySpecs, func(s kms.KeySpec) string { return string(s) }),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_crypto_operations_total",
-			Help: "Key uses by successful cryptographic operations, by operation and key spec. ReEncrypt uses two keys."}, []string{"operation", "key_spec"}),
+			Help: "Number of times that keys were used in successful cryptographic operations, by operation and key " +
+				"spec. ReEncrypt counts as two uses."}, []string{"operation", "key_spec"}),
 	}
 	c.cells = make([]atomic.Pointer[prometheus.Counter], len(c.operations.names)*len(c.specs.names))
 	return c

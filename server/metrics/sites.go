@@ -24,32 +24,48 @@ var siteMetrics = []metricDef{
 		}
 	}, "site"),
 	gauge("cut_off",
-		"1 while this node has no contact with a leader and serves until its lease expires; omitted without a site.",
+		"1 while this node has no contact with a leader but keeps serving requests until its lease "+
+			"expires. Exported only by nodes that have the site setting.",
 		func(s *State, _ time.Time, to emit) {
 			if s.Site != "" {
 				to(oneIf(s.CutOff))
 			}
 		}),
-	gauge("open_items", "Changes that a rejoin did not apply, and that nobody has accepted, repeated or dismissed.",
+	gauge("open_items",
+		"Number of open items that an operator has not yet accepted, repeated or dismissed. An open item "+
+			"is a change that was found on nodes returning after a failover or recovery, but was not merged "+
+			"into the cluster.",
 		number(func(s *State) int { return s.OpenItems })),
-	gauge("uncompared_states", "Former states that were merged below level 5 in the last 30 days, without open items.",
+	gauge("uncompared_states",
+		"Number of data sets from nodes returning after a failover or recovery that were merged in the "+
+			"last 30 days without a check for omitted changes. The check requires storage format level 5.",
 		number(func(s *State) int { return s.Uncompared })),
 	siteGauge("members", "Members at a site", func(s kms.Site) int { return len(s.Nodes) }),
 	siteGauge("members_healthy", "Healthy members at a site", func(s kms.Site) int { return s.Up }),
 	siteGauge("voters", "Members at a site that have a vote", func(s kms.Site) int { return s.Voters }),
 	siteGauge("critical", "1 if losing a site would cause a loss of quorum",
 		func(s kms.Site) float64 { return oneIf(s.Critical) }),
-	siteGauge("away", "1 while no member at a site is in contact", func(s kms.Site) float64 { return oneIf(s.Away) }),
-	siteGauge("behind_entries", "Log entries that the most up-to-date member at a site lacks, if known",
+	siteGauge("away", "1 while the leader has no contact with any member at a site",
+		func(s kms.Site) float64 { return oneIf(s.Away) }),
+	siteGauge("behind_entries",
+		"Replication lag of a site's most up-to-date member, in Raft log entries. Omitted if unknown",
 		func(s kms.Site) int64 { return s.BehindEntries }),
-	siteGauge("behind_seconds", "Time since a site had every change, at most the time since the election",
+	siteGauge("behind_seconds",
+		"Replication lag of a site: the time since any of its members was last known to be up to date. "+
+			"Capped at the time since the leader was elected",
 		func(s kms.Site) float64 { return s.BehindSeconds }),
-	siteGauge("bound_seconds", "How long a site serves while it is cut off",
+	siteGauge("bound_seconds",
+		"How long a site's nodes can keep serving requests after they lose contact with the leader",
 		func(s kms.Site) float64 { return s.BoundSeconds }),
-	siteGauge("left_behind_nodes", "Nodes that a failover left out, and that have not joined again",
+	siteGauge("left_behind_nodes",
+		"Number of nodes that were excluded from the cluster by a failover and have not rejoined",
 		func(s kms.Site) int { return len(s.LeftBehind) }),
-	siteGauge("unmerged_nodes", "Nodes that were left behind, and whose changes were neither merged nor abandoned",
+	siteGauge("unmerged_nodes",
+		"Number of nodes excluded by a failover whose data an operator has not yet merged into the "+
+			"cluster or abandoned",
 		func(s kms.Site) int { return len(s.Unmerged) }),
-	siteGauge("unfenced_nodes", "Left-behind nodes that may not know of the failover",
+	siteGauge("unfenced_nodes",
+		"Number of nodes that were excluded from the cluster by a failover and may not have learned of "+
+			"their exclusion",
 		func(s kms.Site) int { return len(s.Unfenced) }),
 }
