@@ -68,9 +68,10 @@ var removals = []struct {
 		"The key that the alias previously pointed to is not deleted. To undo the change, run this command again " +
 			"with the previous key."},
 	{[]string{"key policy put"},
-		"Lockstep does not keep the previous policy, so save a copy if you might need to restore it. A new policy " +
-			"that would leave nobody able to manage the key is rejected. If you lose access to the key, `lockstep " +
-			"operator reset-key-policy` restores the default policy."},
+		"Lockstep does not keep the previous policy, so save a copy if you might need to restore it. A new " +
+			"policy that would leave nobody able to manage the key is rejected, unless you pass " +
+			"`--bypass-policy-lockout-safety-check`. If you lose access to the key, `lockstep operator " +
+			"reset-key-policy` restores the default policy."},
 	{[]string{"key tags add"},
 		"Lockstep does not keep the previous value of a replaced tag. To undo the change, run this command again " +
 			"with the previous value."},
@@ -105,9 +106,10 @@ var removals = []struct {
 	{[]string{"grant retire", "grant revoke"},
 		"To restore the grantee's access, create a new grant with `lockstep grant create`."},
 	{[]string{"custom-key-store delete"},
-		"The keys in your external key manager are not deleted. To restore the key store, create it again. The key " +
-			"store is also restored if you recover one of its keys from a backup with `lockstep operator snapshot " +
-			"merge`."},
+		"The keys in your external key manager are not deleted. To restore the key store, create it again. The " +
+			"key store is also restored if you recover one of its keys from a backup with `lockstep operator " +
+			"snapshot merge FILE --key KEY`. The restored key store is disconnected until you run `lockstep " +
+			"custom-key-store connect`."},
 	{[]string{"custom-key-store update"},
 		"Lockstep does not keep the previous proxy address or credential. To undo the change, run this command again " +
 			"with the previous values."},
@@ -131,9 +133,10 @@ var removals = []struct {
 		"To recover a destroyed key from an earlier backup, run `lockstep operator snapshot merge FILE --key KEY`. " +
 			"To recover a KMIP object, use `--secret ID` in place of `--key KEY`."},
 	{[]string{"operator recover"},
-		"The command does not change the data directories of the other nodes, and it pauses scheduled key deletions. " +
-			"If you recovered from the wrong directory, repeat the recovery with the correct one. Alternatively, add " +
-			"the missing keys and secrets with `lockstep operator snapshot merge DIR`."},
+		"The command does not change the data directories of the other nodes, and it pauses scheduled key " +
+			"deletions. If you recovered from the wrong directory, repeat the recovery with the correct one. " +
+			"Alternatively, add the missing keys, secrets and revocations with `lockstep operator snapshot merge " +
+			"DIR --repeat-revocations`."},
 	{[]string{"operator failover"},
 		"The command asks for confirmation unless you pass `--yes`. It does not delete any data directory, and it " +
 			"pauses scheduled key deletions. To return the failed nodes to the cluster, start them and run `lockstep " +
@@ -208,11 +211,12 @@ var removals = []struct {
 		"The deletion is permanent. If you need the role again, look up its settings in the audit log and recreate " +
 			"it."},
 	{[]string{"oidc-provider delete"},
-		"The deletion is permanent. If you need the OIDC provider again, look up its settings in the audit log and " +
-			"recreate it."},
+		"The deletion is permanent. If you need the OIDC provider again, look up its settings in the audit log " +
+			"and recreate it. The audit log does not record the CA certificate, JWK Set or client secret, so keep " +
+			"your own copies."},
 	{[]string{"trust-anchor delete"},
-		"The deletion is permanent. If you need the trust anchor again, look up its settings in the audit log and " +
-			"recreate it."},
+		"The deletion is permanent. If you need the trust anchor again, look up its mappings in the audit log " +
+			"and recreate it. The audit log does not record the CA certificates, so keep your own copies."},
 	{[]string{"user untag", "role untag", "policy untag", "oidc-provider untag"},
 		"To restore a removed tag, look up its value in the audit log and add the tag again."},
 	{[]string{"user boundary put", "user boundary delete", "role boundary put", "role boundary delete"},
@@ -235,9 +239,15 @@ var removals = []struct {
 			"policy."},
 	{[]string{"oidc-provider remove-client-id"},
 		"To accept the audience again, run `lockstep oidc-provider add-client-id`."},
-	{[]string{"role update", "oidc-provider update", "oidc-provider set-thumbprints", "trust-anchor update"},
+	{[]string{"role update", "oidc-provider set-thumbprints"},
 		"To undo the change, look up the previous values in the audit log and run this command again with those " +
 			"values."},
+	{[]string{"oidc-provider update"},
+		"To undo the change, run this command again with the previous values. The audit log does not record the " +
+			"CA certificate, JWK Set or client secret, so keep your own copies."},
+	{[]string{"trust-anchor update"},
+		"To undo the change, run this command again with the previous values. You can look up the previous " +
+			"mappings in the audit log. The audit log does not record the CA certificates, so keep your own copies."},
 	{[]string{"profile set"},
 		"The command does not change or delete the credential and certificate files that the profile refers to. To " +
 			"restore a setting, run this command again with the previous value."},

@@ -59,7 +59,7 @@ func recipientKeys(number int, value string) ([]string, error) {
 	if _, err := os.Stat(value); err != nil {
 		keys, err := recipient.Lines(value)
 		if err != nil {
-			return nil, fmt.Errorf("recipient %d is neither a file nor a usable public key: %w", number, err)
+			return nil, fmt.Errorf("recipient %d is neither a file nor a usable public key: it %w", number, err)
 		}
 		return keys, nil
 	}
