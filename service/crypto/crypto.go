@@ -150,7 +150,8 @@ func currentMaterial(r *gate.Request, k *catalog.Key) (*material.Key, error) {
 	version := k.PinnedVersion()
 	if _, ok := k.MaterialVersion(version); !ok || int(version) < k.MinDecryption {
 		return nil, kms.Errorf(kms.CodeKeyDisabled, "Version %d of %s is missing or below the key's "+
-			"min_decryption_version. Newer versions of this key are available only through the Vault API.", version, k.ARN)
+			"min_decryption_version. Newer versions of this key are available only through the Vault API.",
+			version, k.ARN)
 	}
 	return r.View.Material(k, version)
 }
