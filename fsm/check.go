@@ -91,7 +91,7 @@ func checkRecord(kind Kind, id ID, revision uint64, term uint32, body []byte, sc
 	case len(body) == 0 || len(body) > kind.maxBody():
 		return fmt.Errorf("a body has 1 to %d bytes", kind.maxBody())
 	case len(scopes) > MaxScopes:
-		return fmt.Errorf("a record is in at most %d scopes", MaxScopes)
+		return fmt.Errorf("a record cannot belong to more than %d scopes", MaxScopes)
 	}
 	for i := range scopes {
 		if slices.Contains(scopes[:i], scopes[i]) {

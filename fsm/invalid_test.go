@@ -23,7 +23,7 @@ func TestInvalidTransactionsAreNotDecoded(t *testing.T) {
 		want string
 	}{
 		{"oldest term deleted", encode(drop(oldest(OldestTermID, 0, 0, 0, 2))), "cannot be deleted"},
-		{"oldest term truncated", encode(oldest(OldestTermID, 2)), "4 bytes"},
+		{"oldest term truncated", encode(oldest(OldestTermID, 2)), "4-byte"},
 		{"second oldest term", encode(oldest("other", 0, 0, 0, 2)), "its reserved ID"},
 		{"above every limit", make([]byte, MaxValueCommand), ErrTooLarge.Error()},
 		{"large without a secret", encode(large...), ErrTooLarge.Error()},

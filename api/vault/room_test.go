@@ -98,7 +98,7 @@ func TestTokensAreReservedForRolesThatNeedThem(t *testing.T) {
 	for range lowered {
 		l.logInWith(secret)
 	}
-	l.logInWith(secret).is(200, `"lease_duration":3600`, "20 renewable tokens")
+	l.logInWith(secret).is(200, `"lease_duration":3600`, "20 general-purpose renewable tokens")
 	for _, q := range []kms.UpdateRoleRequest{{TokenUses: new(1)}, {TokenUses: new(0), TokenPeriodic: new(true)}} {
 		q.Name = "ci"
 		l.do(kms.OpUpdateRole, &q)

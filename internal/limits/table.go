@@ -19,7 +19,7 @@ const (
 	destroy       = "destroy unused versions with 'lockstep secret destroy'"
 	deleteID      = "delete unused ones with 'lockstep role secret-id delete', and give new ones a lifetime"
 	deleteInlines = "remove unused ones with 'lockstep user policy delete', or the same command for a role or group"
-	endRequests   = "repeat the approved requests to complete them, or ask an approver to run 'lockstep " +
+	endRequests   = "rerun the commands that have been approved, or ask an approver to run 'lockstep " +
 		"approval reject'"
 	endTokens = "revoke all tokens of a role with 'lockstep role revoke-sessions'; its clients must log in " +
 		"again. To stay below the limit, shorten the token lifetime with 'lockstep role update --token-ttl 1h'"
@@ -98,8 +98,8 @@ var (
 	AccountTokens = fixed("account_tokens", 20_000, "renewable tokens", "account", Problem, endTokens)
 	// The rest of AccountTokens is reserved for the roles that cannot fall back on a sealed token.
 	UnreservedTokens = fixed("unreserved_tokens", 10_000, "general-purpose renewable tokens", "account", Reminder,
-		"the remaining token capacity is reserved for periodic and limited-use tokens, so other "+
-			"new tokens are not renewable at this limit. To make room, "+endTokens)
+		"at this limit, new tokens are renewable only if they are periodic or "+
+			"limited-use tokens. To make room, "+endTokens)
 	RoleSecretIDs    = fixed("role_secret_ids", 5000, "secret ids", "role", Problem, deleteID)
 	AccountSecretIDs = fixed("account_secret_ids", 20_000, "secret ids", "account", Problem, deleteID)
 	Revocations      = fixed("revoked_sessions", 0, "revoked sessions", "revocation list", Problem,

@@ -189,7 +189,8 @@ var nodeMetrics = []metricDef{
 		number(func(s *State) uint64 { return s.Opened })),
 	gauge("unreadable_records", "Live records that this node cannot decrypt; omitted while it is sealed.",
 		number(func(s *State) int { return s.Unreadable })),
-	gauge("old_key_records", "Live records still encrypted under keys that a rekey has replaced; omitted while sealed.",
+	gauge("old_key_records",
+		"Number of stored records that have not yet been re-encrypted after a rekey; omitted while sealed.",
 		number(func(s *State) int { return s.OldKeys })),
 	gauge("certificate_not_after_timestamp_seconds",
 		"Expiry time of the TLS certificates and CAs that this node uses. Covers the API, the peer port, "+
@@ -338,7 +339,7 @@ var workMetrics = []metricDef{
 		each(func(s *State) []AccountUse { return s.Accounts }, func(a AccountUse) float64 { return a.Share },
 			func(a AccountUse) []string { return []string{a.Account, a.Limit} }), "account", "limit"),
 	gauge("limit_used_ratio",
-		"Fraction of a limit that is in use, measured for the resource that is closest to the limit; "+
+		"Ratio of usage to the limit, for the account, role or other resource with the highest usage; "+
 			"omitted while this node is sealed.",
 		each(func(s *State) []limits.Use { return s.Limits }, limits.Use.Ratio,
 			func(u limits.Use) []string { return []string{u.Limit.Name, u.Limit.Code} }), "limit", "warning"),

@@ -102,8 +102,8 @@ func New(o Options) *Metrics {
 		pendingRefused: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_pending_deletion_requests_total",
 			Help: "Authorized requests that were refused because the key is pending deletion."}),
 		withoutSite: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_key_versions_without_site_total",
-			Help: "Number of new key versions that this node activated without confirmation that an unreachable " +
-				"site had received them."}),
+			Help: "Number of new key versions that this node activated while a site was unreachable. " +
+				"That site may not have these versions."}),
 	}
 	// Create the series up front, so that the first event shows as an increase.
 	for _, event := range kms.ScheduledEvents {

@@ -32,13 +32,12 @@ var siteMetrics = []metricDef{
 			}
 		}),
 	gauge("open_items",
-		"Number of open items that an operator has not yet accepted, repeated or dismissed. An open item "+
-			"is a change that was found on nodes returning after a failover or recovery, but was not merged "+
-			"into the cluster.",
+		"Number of unmerged changes that await an operator's decision. These changes come from nodes "+
+			"that returned after a failover or recovery.",
 		number(func(s *State) int { return s.OpenItems })),
 	gauge("uncompared_states",
-		"Number of data sets from nodes returning after a failover or recovery that were merged in the "+
-			"last 30 days without a check for omitted changes. The check requires storage format level 5.",
+		"Number of node states that were merged in the last 30 days and may still contain unmerged changes. "+
+			"Tracking such changes requires storage format level 5.",
 		number(func(s *State) int { return s.Uncompared })),
 	siteGauge("members", "Members at a site", func(s kms.Site) int { return len(s.Nodes) }),
 	siteGauge("members_healthy", "Healthy members at a site", func(s kms.Site) int { return s.Up }),

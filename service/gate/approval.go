@@ -150,8 +150,8 @@ func (r *Request) planRequest(ref fsm.Ref, a *kms.Approval) (*Change, error) {
 		err = r.RequireBelow(scopes[1], limits.AccountApprovals, "The account")
 	}
 	if err != nil { // AWS clients would retry limit_exceeded.
-		return nil, kms.Errorf(kms.CodeApprovalRequired, "This change needs approval, but no request was created. %s",
-			kms.AsError(err).Message)
+		return nil, kms.Errorf(kms.CodeApprovalRequired,
+			"This change needs approval, but the approval request could not be created. %s", kms.AsError(err).Message)
 	}
 	a.ID = newApprovalID()
 	a.Date = r.LogNow() + approvalLifetime.Milliseconds()

@@ -47,7 +47,8 @@ func checkMayFollow(r *gate.Request, s *kms.Secret, q *kms.ImportSecretRequest) 
 			"%s has a version that was written in Lockstep, so an import can no longer update the secret; nothing "+
 				"was changed.", s.Name)
 	case s.Source != "" && s.Source != q.Source:
-		return kms.Errorf(kms.CodeInvalidState, "%s was imported from another source; nothing was changed.", s.Name)
+		return kms.Errorf(kms.CodeInvalidState,
+			"Cannot update %s, because it was imported from another source.", s.Name)
 	}
 	err := r.View.RequireLevel(level.FollowingImports)
 	if err == nil && len(q.Hide) > 0 {

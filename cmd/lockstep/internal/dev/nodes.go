@@ -50,7 +50,8 @@ func (d *cluster) resolveNodes(targets []string) (all []int, err error) {
 		case err == nil:
 			return nil, fmt.Errorf("there is no node %d; the nodes are 0 to %d", n, d.opts.nodes-1)
 		case len(d.nodesAt(target)) == 0:
-			return nil, fmt.Errorf("there is no site %s; the nodes are 0 to %d", target, d.opts.nodes-1)
+			return nil, fmt.Errorf("there is no site %s; specify a site name or a node from 0 to %d",
+				target, d.opts.nodes-1)
 		default:
 			all = append(all, d.nodesAt(target)...)
 		}

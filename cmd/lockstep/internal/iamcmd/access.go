@@ -42,7 +42,7 @@ func (a commands) resolveAccess(ctx context.Context, op *kms.Operation, r *kms.A
 
 // subjectResolver adds the flag --exact, and returns a function that resolves r unless the flag is set.
 func (a commands) subjectResolver(cmd *cobra.Command, op *kms.Operation, r *kms.AccessRequest) func() error {
-	exact := cmd.Flags().Bool("exact", false, "treat NAME as the exact subject from the issuer in --issuer, without "+
+	exact := cmd.Flags().Bool("exact", false, "treat NAME as the exact subject claim of --issuer's tokens, without "+
 		"searching for a matching identity")
 	return func() error {
 		if !*exact || cli.HasShare(r.Name) {

@@ -30,8 +30,8 @@ func (a commands) authMountPut() *cobra.Command {
 		Long: `Configures logins at auth/PATH/login. The entire definition is replaced, so
 repeat any flags that you want to keep. Trust policies still control access.
 
-By default, if a client logs in at auth/approle with an access key, the Vault
-token that it receives is that same access key. After you run
+A client can log in at auth/approle with an access key as its role ID and secret
+ID. By default, the returned token contains that access key. After you run
 'lockstep auth-mount put approle', the login returns a session that the client
 can revoke.`,
 		Example: `  lockstep auth-mount put k8s-prod --account-id 111122223333

@@ -90,8 +90,8 @@ func (a commands) roleUpdate() *cobra.Command {
 		Long: `Changes the specified settings. To clear a setting, use 0 or an empty string.
 --claim-tag replaces all claim tags; existing sessions keep their tags.
 
---token-ttl sets the lifetime of Vault tokens, and limits the duration of the
-role's other sessions. Renewal extends a token only if the role also has a
+--token-ttl sets the lifetime of Vault tokens. It also limits the role's
+sessions at the other APIs. Renewal extends a token only if the role also has a
 longer --token-max-ttl, or --token-periodic.`,
 		Example: `  lockstep role update shop --max-session 4h
   lockstep role update shop --description=

@@ -169,7 +169,7 @@ func (r *vaultReport) printRemarks(w io.Writer) {
 // draftFailure returns an error if the draft that was written to a file has remarks.
 func (r *vaultReport) draftFailure(file string) error {
 	if n := len(r.Remarks()); n > 0 && file != "" {
-		return fmt.Errorf("%s was written, but differs from Vault: read its %s marked REVIEW", file,
+		return fmt.Errorf("%s was written, but differs from Vault: check the %s marked REVIEW in that file", file,
 			text.Count(n, "line"))
 	}
 	return nil

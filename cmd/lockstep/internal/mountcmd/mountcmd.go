@@ -118,8 +118,8 @@ on a mount where a database keeps its keys: the database's files and backups
 need the old versions.
 
 If both the mount and a secret set --max-versions, the higher value applies. If
-you set the mount's value to 0, each secret's own value applies, even if it is
-lower than the mount's previous value. The output shows how many versions would
+you set the mount's limit to 0, each secret's own limit applies, even if it is
+lower than the mount's previous limit. The output shows how many versions would
 be destroyed the next time that each secret is written.
 
 Changing --kv-version from 1 to 2 does not expose old values. Values that were

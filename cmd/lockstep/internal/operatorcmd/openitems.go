@@ -44,7 +44,7 @@ allowed.`), "DismissOpenItems", "ListOpenItems"))
 
 func (a commands) openItemList() *cobra.Command {
 	return cli.Calls(cli.Harmless(&cobra.Command{
-		Use: "list", Short: "List the open items of all accounts", Args: cobra.NoArgs,
+		Use: "list", Short: "List changes that a rejoin did not apply, in all accounts", Args: cobra.NoArgs,
 		Example: "  lockstep operator open-item list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			q := new(ceremony.ListOpenItemsRequest)

@@ -14,7 +14,7 @@ func TestVaultPort(t *testing.T) {
 		"a=localhost b=[::1]:8201": `^"127.0.0.1:8400""\[::1]:8401"$`,
 		"a=h b=h:8400":             `^""":8600"lockstep: a cannot use port 8400 `,
 		"a=h:65400":                `^""lockstep: a cannot use port 65600 `,
-		"a=h;b=h:8400":             `^":8400"":8600"lockstep: a new node needs port 8400; .* of a,`,
+		"a=h;b=h:8400":             `^":8400"":8600"lockstep: a new node needs port 8400; .* of a uses`,
 	})
 }
 
@@ -23,7 +23,7 @@ func TestKMIPPort(t *testing.T) {
 		"a=h b=i c=i:8201":  `^":5696"":5696"":8501"$`,
 		"a=h:9000 b=h:9200": `^""":9500"lockstep: a cannot use port 9300 `,
 		"a=h:65300":         `^""lockstep: a cannot use port 65600 `,
-		"a=h:9000;b=h:9300": `^":9300"":9600"lockstep: a new node needs port 9300; .* of a,`,
+		"a=h:9000;b=h:9300": `^":9300"":9600"lockstep: a new node needs port 9300; .* of a uses`,
 	})
 }
 
