@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -337,6 +338,7 @@ func TestFutureOfAHangingLogIsGivenUp(t *testing.T) {
 		c.run()
 		leader, resume := c.settled(), make(chan struct{})
 		defer close(resume)
+		synctest.Wait() // If an earlier write hung, Barrier would block instead of returning a future.
 		leader.faults.set(resume, nil)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
