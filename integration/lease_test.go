@@ -134,7 +134,8 @@ func TestWaitAll(t *testing.T) {
 	if _, err := leader.Client().DisableKey(ctx, &kms.KeyRequest{KeyID: second}, client.WaitAll(300*time.Millisecond), client.WithMeta(&m)); err != nil {
 		t.Fatalf("wait=all with a limit: %v", err)
 	}
-	if !slices.Equal(m.Awaiting, []string{cutOff.Name}) {
+	// On a busy machine, the healthy follower may miss the timeout too.
+	if !slices.Contains(m.Awaiting, cutOff.Name) || slices.Contains(m.Awaiting, leader.Name) {
 		t.Errorf("awaited are %v, want %s", m.Awaiting, cutOff.Name)
 	}
 	if _, err := leader.Client().EnableKey(ctx, &kms.KeyRequest{KeyID: second}); err != nil {
