@@ -231,20 +231,21 @@ func TestRestoreAfterRecovery(t *testing.T) {
 	o.wantText(true, "operator snapshot merge --yes --repeat-revocations --wait-timeout 1s "+kept,
 		"leases expire: "+lost.Name)
 	o.wantText(true, "operator snapshot save "+after)
-	restore := func(backup, want string, reminds bool) {
+	restore := func(backup, timeout, want string, reminds bool) {
 		t.Helper()
-		o.wantText(true, "operator snapshot restore --yes --wait-timeout 3s "+backup, want)
+		o.wantText(true, "operator snapshot restore --yes --wait-timeout "+timeout+" "+backup, want)
 		o.c.Unseal()
 		o.survivor.WaitServing()
 		if said, _ := o.run("lockstep doctor", nil); strings.Contains(said, "not merged yet") != reminds {
 			t.Errorf("after restoring %s: %s", backup, said)
 		}
 	}
-	restore(after, "leases expire: "+lost.Name, false)
+	restore(after, "3s", "leases expire: "+lost.Name, false)
 	s.passed.Add(int64(3 * time.Minute)) // The replaced node's lease expires.
 	o.survivor.WaitServing()
-	restore(before, "every node is sealed", true)
-	restore(after, "every node is sealed", false)
+	// The timeout allows for a slow follower, but is shorter than a lease.
+	restore(before, "20s", "every node is sealed", true)
+	restore(after, "20s", "every node is sealed", false)
 }
 
 func TestGiveUpAdviceNamesEveryNode(t *testing.T) {
