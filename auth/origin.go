@@ -2,6 +2,7 @@ package auth
 
 import (
 	"cmp"
+	"encoding/hex"
 	"errors"
 	"strings"
 
@@ -56,6 +57,20 @@ func (s *Session) OriginSize() int {
 	}
 	plain, _ := cbor.Marshal(map[int]any{24: s.Origin, 25: s.Links}) // These types always encode.
 	return (len(plain)/3 + 1) * 4
+}
+
+// StableID identifies the caller. Unlike a session's name, the result survives a new login.
+func (p *Principal) StableID() string {
+	if p.Session == nil || p.Session.OfKey != "" {
+		return p.UserID
+	}
+	if o := p.Origin; o != nil && !strings.HasPrefix(o.Issuer, "auth/") { // Each job may have a new secret ID.
+		return strings.Join([]string{p.Session.RoleID, o.Account, o.Issuer, o.ID}, " ")
+	}
+	if links := p.Session.Links; len(links) > 2 { // The secret ID, its login role, and the roles assumed from there.
+		return p.Session.RoleID + " " + hex.EncodeToString(links[1].Record[:])
+	}
+	return p.Session.RoleID
 }
 
 // DisabledKey returns the ID of the access key that err refuses although its secret was correct, or else "".

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -24,20 +23,6 @@ const approvalLifetime = 72 * time.Hour
 type unapproved struct{ request *kms.Approval }
 
 func (*unapproved) Error() string { return "the change is not approved" }
-
-// callerOf identifies the caller of a request. Unlike a session's name, the result survives a new login.
-func callerOf(p *auth.Principal) string {
-	if p.Session == nil || p.Session.OfKey != "" {
-		return p.UserID
-	}
-	if o := p.Origin; o != nil && !strings.HasPrefix(o.Issuer, "auth/") { // Each job may have a new secret ID.
-		return strings.Join([]string{p.Session.RoleID, o.Account, o.Issuer, o.ID}, " ")
-	}
-	if links := p.Session.Links; len(links) > 2 { // The secret ID, its login role, and the roles assumed from there.
-		return p.Session.RoleID + " " + hex.EncodeToString(links[1].Record[:])
-	}
-	return p.Session.RoleID
-}
 
 func newApprovalID() string {
 	var id [8]byte
@@ -99,7 +84,7 @@ func (r *Request) voidApprovals(c *Change, p *kms.Approvers, cancelled []string)
 func (r *Request) approvalRequest(effects []string) *kms.Approval {
 	a := &kms.Approval{Schema: 1, Effects: effects}
 	if p := r.Principal; p != nil {
-		a.Account, a.Caller, a.Requester = p.Account, callerOf(p), kms.Printable(p.ARN)
+		a.Account, a.Caller, a.Requester = p.Account, p.StableID(), kms.Printable(p.ARN)
 		if o := originOf(p); o.Name != "" {
 			a.Requester += ", signed in as " + kms.Printable(o.Name)
 		}
