@@ -174,6 +174,9 @@ func sessionBytes(s *auth.Session) int {
 	for _, arn := range s.PolicyARNs {
 		bytes += len(arn)
 	}
+	if o := s.Origin; o != nil {
+		bytes += 80 + len(o.ID) + len(o.Name) + len(o.Issuer)
+	}
 	return bytes + mapBytes(s.Tags)
 }
 

@@ -244,6 +244,7 @@ func TestCacheSizes(t *testing.T) {
 		for range 2000 {
 			s := sessionOf(&cachedRole)
 			s.Policy, s.Tags = allowsAll, map[string]string{"team": "blue"}
+			s.Origin = &auth.Origin{Issuer: strings.Repeat("i", 2000), ID: strings.Repeat("s", 2000)}
 			opened, _ := l.view().Session(l.seal(s))
 			l.view().Assumed(opened)
 		}
