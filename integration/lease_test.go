@@ -130,17 +130,19 @@ func TestWaitAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Net.Isolate(cutOff)
-	var m client.Meta
-	if _, err := leader.Client().DisableKey(ctx, &kms.KeyRequest{KeyID: second}, client.WaitAll(300*time.Millisecond), client.WithMeta(&m)); err != nil {
-		t.Fatalf("wait=all with a limit: %v", err)
-	}
 	// On a busy machine, the healthy follower may miss the timeout too.
-	if !slices.Contains(m.Awaiting, cutOff.Name) || slices.Contains(m.Awaiting, leader.Name) {
-		t.Errorf("awaited are %v, want %s", m.Awaiting, cutOff.Name)
-	}
-	if _, err := leader.Client().EnableKey(ctx, &kms.KeyRequest{KeyID: second}); err != nil {
-		t.Fatal(err)
-	}
+	c.Eventually(4*time.Second, "only "+cutOff.Name+" is awaited", func(context.Context) error {
+		var m client.Meta
+		request := &kms.KeyRequest{KeyID: second}
+		_, err := leader.Client().DisableKey(ctx, request, client.WaitAll(300*time.Millisecond), client.WithMeta(&m))
+		check(t, err)
+		_, err = leader.Client().EnableKey(ctx, request)
+		check(t, err)
+		if !slices.Equal(m.Awaiting, []string{cutOff.Name}) {
+			return notYet("the awaited nodes are %v", m.Awaiting)
+		}
+		return nil
+	})
 	if _, err := leader.Client().DisableKey(ctx, &kms.KeyRequest{KeyID: second}, client.WaitAll(0)); err != nil {
 		t.Fatalf("wait=all with a node cut off: %v", err)
 	}
