@@ -111,8 +111,8 @@ func (c Change) edit(r *names.Resolver, asked []right) (had, rights []right, err
 	}
 	if kms.CodeOf(err) == kms.CodeLimitExceeded {
 		advised := *kms.AsError(err)
-		advised.Message += " You can also replace several permissions with one on their parent folder, or allow " +
-			"users through another group with --group."
+		advised.Message += " You can also replace several permissions with a single permission on their parent " +
+			"folder, or give users access through another group with --group."
 		err = &advised
 	}
 	return had, rights, err

@@ -59,8 +59,8 @@ type leftBehindError struct{ newer string }
 
 // Error implements error.
 func (e *leftBehindError) Error() string {
-	return fmt.Sprintf("this node was left behind, and the cluster now runs at %s (this client skips the node until "+
-		"the client is restarted)", e.newer)
+	return fmt.Sprintf("this node was left behind by a failover, recovery or restore, and the cluster now runs at %s "+
+		"(this client skips the node until the client is restarted)", e.newer)
 }
 
 // askIfNewest makes one attempt at n, unless n was left behind.

@@ -65,7 +65,7 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 	o.wait = "all"
 	ask := func(ctx context.Context, n *node) error {
 		if begun {
-			return errors.New("the connection to the node was lost during the backup; save again")
+			return errors.New("the connection to the node was lost during the backup; run the snapshot save again")
 		}
 		return c.stream(ctx, n, send, o, func(r *http.Response) error {
 			begun = true

@@ -193,7 +193,7 @@ func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *ht
 // errCompareEpochs is no 503, because load balancers would count that against a node that serves.
 func errCompareEpochs() error {
 	e := kms.Errorf(kms.CodeConflict,
-		"Another site is unreachable and may have taken over. The request was not processed.")
+		"Another site is unreachable and may have taken over in a failover. The request was not processed.")
 	e.Reason = wire.ReasonCompareEpochs
 	return e
 }

@@ -71,8 +71,8 @@ func readCipher(r *request, p fields) (_ *kms.ObjectCipherRequest, ivBytes int, 
 func callCipher(r *request, q *kms.ObjectCipherRequest) (*kms.ObjectCipherAnswer, error) {
 	a, err := call[kms.ObjectCipherAnswer](r, q)
 	if kms.CodeOf(err) == kms.CodeAccessDenied {
-		err = permissionDenied.errorf("%s (If release 4 created this client, add the action to its policy with "+
-			"'lockstep user policy put'.)", messageOf(err))
+		err = permissionDenied.errorf("%s (If this client was created with Lockstep release 4, its policy may lack "+
+			"this action. Add the action with 'lockstep user policy put'.)", messageOf(err))
 	}
 	r.placeholder = q.ObjectID
 	return a, err

@@ -77,7 +77,7 @@ func (r *request) filter(q *kms.LocateObjectsRequest, a attribute) {
 		// KMIP matches dates by ranges and structures by their parts, which a comparison of bytes would miss.
 		r.refuse(invalidField, "Objects cannot be located by %.64q.", a.name)
 	case a.name == attributeApplication && len(a.value.Items) < 2:
-		r.refuse(invalidField, "Objects cannot be located by a part of %q.", a.name)
+		r.refuse(invalidField, "To locate objects by %q, specify both of its fields.", a.name)
 	default:
 		r.set(&q.Attributes, a)
 	}

@@ -99,7 +99,7 @@ func (m *message) decode() (header ttlv.Item, batch []ttlv.Item, err error) {
 		err = kms.Errorf(kms.CodeInvalidRequest,
 			"The batch count must match the number of items, and can be at most %d.", maxBatch)
 	case len(batch) > 1 && header.Find(ttlv.BatchErrorContinuationOption).Number == undoBatch:
-		err = featureNotSupported.errorf("A batch cannot be undone.")
+		err = featureNotSupported.errorf("The Batch Error Continuation Option Undo is not supported.")
 	}
 	return header, batch, err
 }

@@ -94,8 +94,8 @@ func (r *Resolver) Access(op *kms.Operation, q *kms.AccessRequest) (warning stri
 	}
 	found, complete, _ := r.federatedNamed(q.Name)
 	if !complete {
-		warning = "The audit log could not be searched completely, so someone else may sign in through a provider " +
-			"as " + kms.Printable(q.Name) + "."
+		warning = "The audit log could not be searched completely, so it is unknown whether someone else signs in " +
+			"through a provider as " + kms.Printable(q.Name) + "."
 	}
 	if q.Issuer != "" {
 		unseen, err := subjectAt(q, found)

@@ -8,7 +8,7 @@ import (
 
 // RejoinAdvice says what to do with the nodes that a failover left behind.
 const RejoinAdvice = "keep them running with their data directories. Once the link is back, run " +
-	"'" + rejoinAnySite + "', which also repeats their revocations, and unseal them"
+	"'" + rejoinAnySite + "', which also applies their revocations to the cluster. Then unseal them"
 
 // rejoinAnySite stands for the right command in advice; see ForSite.
 const rejoinAnySite = "lockstep operator site rejoin SITE"
@@ -30,7 +30,7 @@ var Advice = map[string]string{
 	"behind":    "wait for the node to catch up; if it does not, check its disk and network",
 	"leaders":   "try again in a moment: the previous leader has not yet learned of the election",
 	"versions":  "finish the upgrade one node at a time, with the leader last",
-	"addresses": "name every node in --addr or LOCKSTEP_ADDR; 'lockstep operator members' lists them",
+	"addresses": "specify every node in --addr or LOCKSTEP_ADDR; 'lockstep operator members' lists them",
 	"unheard": "find the node with 'lockstep operator members', then start it or restore its " +
 		"network connection",
 	"audit_sink":   "repair the sink: the node refuses all requests while too few sinks accept records",
@@ -72,7 +72,7 @@ var Advice = map[string]string{
 		"of all sites",
 	"site_behind": "check the link to site {} and its disks: a failover now would lose these changes",
 	"unfenced": "keep clients away from these nodes, because revocations do not reach them. They stop serving once " +
-		"the link is back. Only if a machine is destroyed, run 'lockstep operator remove NAME'",
+		"the link is back. Run 'lockstep operator remove NAME' only if a machine is destroyed",
 	"left_behind": RejoinAdvice,
 	"superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice +
 		". After a restore into empty nodes, stop {} instead, keep the data directories, and run " +
@@ -110,8 +110,8 @@ var Advice = map[string]string{
 	"backup_held": "unless this is a rehearsal, review the keys that are pending deletion, then run " +
 		"'lockstep operator snapshot release'. Add --hold-deletions if you still have nodes or backups to merge",
 	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",
-	"not_restored": "backup.to has backups. To restore their keys: 'lockstep operator snapshot restore FILE'. A new " +
-		"cluster needs its own backup.to",
+	"not_restored": "the backup destination (backup.to) already has backups. To restore their keys: 'lockstep " +
+		"operator snapshot restore FILE'. A new cluster needs its own backup.to",
 
 	"unseal_fails": "check the node's log and its auto_unseal provider; you can still unseal the node with key shares",
 	"unseal_cycle": "use a different auto_unseal provider for one of the two clusters, or keep the key shares " +

@@ -215,8 +215,8 @@ func resolveMinimum(k *keys.TransitKey, name string, wanted *int, present int) [
 		return nil
 	}
 	*wanted = minimum
-	return []string{fmt.Sprintf("%s %d is not a version of this key. A restore or failover left a gap in its "+
-		"version numbers. The minimum is now %d. To set it exactly, name an existing version", name, asked, minimum)}
+	return []string{fmt.Sprintf("%s %d is not a version of this key. A restore or failover left a gap in its version "+
+		"numbers. The minimum is now %d. To set an exact minimum, specify an existing version", name, asked, minimum)}
 }
 
 // fromCeph reports whether a request to configure k appears to come from Ceph's gateway, which is about to delete the

@@ -136,8 +136,8 @@ func renewalResponse(token kms.SensitiveString, t *iam.Token, increment time.Dur
 	case t.Expires.IsZero():
 		a.auth["lease_duration"] = seconds(cmp.Or(increment, defaultLease))
 	case t.Settings.TokenTTL == 0:
-		a.warnings = []string{"the token's expiry is unchanged: only stored tokens can be extended. To get one, log " +
-			"in to a role with --token-max-ttl or --token-periodic"}
+		a.warnings = []string{"the token's expiry is unchanged: only stored tokens can be extended. To get a stored " +
+			"token, log in to a role with --token-max-ttl or --token-periodic"}
 	case !t.Renewable:
 		a.warnings = []string{"the token's expiry is unchanged, because the site is cut off from the leader"}
 	case iam.HasFixedLifetime(t.Settings):

@@ -33,7 +33,8 @@ var transitRoutes = []route{
 	{"transit/keys/{key}/config", verbs{write: configureKey}},
 	{"transit/export/public-key/{key}/{version?}", verbs{read: exportPublicKeys}},
 
-	{"transit/keys/{key}/trim", verbs{write: unsupported("versions are destroyed only with their key; min_decryption_version disables old ones")}},
+	{"transit/keys/{key}/trim", verbs{write: unsupported("versions are destroyed only when their key is deleted; to " +
+		"disable old versions, set min_decryption_version")}},
 	{"transit/config/keys", verbs{write: unsupported("to keep encrypt from creating keys, do not give its callers " +
 		"the kms:CreateKey permission")}},
 	{"transit/export/{rest...}", verbs{read: refuseExport}},

@@ -230,7 +230,7 @@ func clusterRoutes() []Route {
 			"Transfers leadership to the named node, or to the most suitable other node if none is named."),
 		opRoute(kms.OpListSites, "GET", "/v1/sys/sites", "Lists the sites and their replication lag."),
 		opRoute(kms.OpSetSiteBound, "PUT", "/v1/sys/sites/{site}/bound",
-			"Sets how long the nodes of a site serve while they are cut off."),
+			"Sets how long a site's nodes keep serving requests while they cannot reach the leader."),
 		opRoute(kms.OpSwitchoverSite, "POST", "/v1/sys/sites/{site}/switchover",
 			"Starts to move the votes and the leadership to a site. ListSites shows when that is done."),
 		opRoute(kms.OpRejoinSite, "POST", "/v1/sys/sites/{site}/rejoin",

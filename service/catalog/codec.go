@@ -75,7 +75,7 @@ func (c codec) decode(kind fsm.Kind, plain []byte) (any, error) {
 	}
 	k := KindOf(kind)
 	if k.newBody == nil {
-		return nil, fmt.Errorf("no %v is readable in this release", kind)
+		return nil, fmt.Errorf("this release cannot read records of kind %v", kind)
 	}
 	body := k.newBody()
 	if err := c.dec.Unmarshal(plain, body); err != nil {
@@ -90,7 +90,7 @@ func (c codec) decode(kind fsm.Kind, plain []byte) (any, error) {
 // checkAnchor rejects an audit anchor whose seed or hash has the wrong length.
 func checkAnchor(a *kms.AuditAnchor) error {
 	if len(a.Seed) != ed25519.SeedSize || a.Seq > 0 && len(a.Hash) != sha256.Size {
-		return errors.New("the seed of an audit key has 32 bytes, and so has a hash")
+		return errors.New("the audit key's seed or the audit log's hash is not 32 bytes long")
 	}
 	return nil
 }
@@ -104,17 +104,17 @@ func checkKey(k *kms.Key) error {
 		return errors.New("the key has no material")
 	}
 	if (k.External != nil) != (k.Origin == kms.OriginExternalKeyStore) {
-		return errors.New("the origin of the key and its external key disagree")
+		return errors.New("the key must have both origin EXTERNAL_KEY_STORE and an external key, or neither")
 	}
 	last := uint32(0)
 	for i := range k.Materials {
 		if k.Materials[i].Version <= last {
-			return errors.New("the key's material versions do not ascend")
+			return errors.New("the key's material versions are not in ascending order")
 		}
 		last = k.Materials[i].Version
 	}
 	if k.Announced != nil && k.Announced.Version <= last {
-		return errors.New("the announced material is not above the key's others")
+		return errors.New("the key's upcoming version number is not higher than its existing version numbers")
 	}
 	return nil
 }

@@ -51,7 +51,8 @@ func (v *View) DecryptAt(now func() int64, k *Key, version uint32, open func(*ma
 	case expired != nil && (err == ErrNotFound || kms.CodeOf(err) == kms.CodeInvalidCiphertext):
 		err = kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext uses version %d of key %s. The key material %s "+
 			"has expired or was deleted. That material was added to the version when a backup or another node's data "+
-			"was merged into the cluster. Import it again with 'lockstep key import'.", version, k.ARN, expired.ID)
+			"was merged into the cluster. Import the material again with 'lockstep key import'.",
+			version, k.ARN, expired.ID)
 	case err == ErrNotFound && k.ImportsRotations() && int(version) >= k.MinDecryption:
 		return v.decryptSkipped(k, version, open)
 	}

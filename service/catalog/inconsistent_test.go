@@ -22,10 +22,10 @@ func TestInconsistentRecordsAreNotDecoded(t *testing.T) {
 		{"short audit key", fsm.KindAuditAnchor, &kms.AuditAnchor{Schema: 1, Seed: make([]byte, 31)}, "32 bytes"},
 		{"anchor without a hash", fsm.KindAuditAnchor, &kms.AuditAnchor{Schema: 1, Seed: make([]byte, 32), Seq: 1},
 			"32 bytes"},
-		{"no external key", fsm.KindKey, key, "disagree"},
+		{"no external key", fsm.KindKey, key, "or neither"},
 		{"truncated revocation", fsm.KindRevocations, &kms.Revocations{Schema: 1, Entries: []byte{1}},
-			"within an entry"},
-		{"kind without a body", fsm.KindStaged, key, "is readable"},
+			"middle of an entry"},
+		{"kind without a body", fsm.KindStaged, key, "cannot read records"},
 	} {
 		plain, err := c.enc.Marshal(tc.body)
 		if err != nil {

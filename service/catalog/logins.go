@@ -51,7 +51,7 @@ func (v *View) Revoked(ref fsm.Ref) (auth.Revoked, error) {
 
 func checkRevocations(r *kms.Revocations) error {
 	if !auth.Revoked(r.Entries).Valid() {
-		return errors.New("a list of revoked sessions ends within an entry")
+		return errors.New("a list of revoked sessions is truncated in the middle of an entry")
 	}
 	return nil
 }

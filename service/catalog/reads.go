@@ -110,7 +110,7 @@ func (v *View) unchanged(scope fsm.ScopeID) fsm.ScopeGuard {
 // then fails if anything that was read, or that it overwrites, has changed.
 func (v *View) Guard(t *fsm.Txn) error {
 	if v.reads == nil {
-		return errors.New("catalog: a change was decided on a view that does not record")
+		return errors.New("catalog: cannot check the change for conflicts, because its view does not record reads")
 	}
 	v.readKeyringAndLevel()
 	v.readWritten(t.Writes)

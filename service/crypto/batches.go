@@ -187,8 +187,8 @@ func (b *batch) group(key [16]byte, context map[string]string, malformed error,
 	}
 	b.groupsByID[groupID{key, string(canonical)}] = p
 	if more, err := b.r.NextItem(); !more {
-		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The batch has too many keys and contexts to "+
-			"evaluate the policies for all of them. Send this item in another batch.")))
+		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The batch has too many keys and contexts, "+
+			"so the policies for this item were not evaluated. Send this item in another batch.")))
 		return p
 	}
 	if first := b.allowedForAnyContext[key]; first != nil {

@@ -76,8 +76,8 @@ func (r *Request) NeedsTwoSites() bool {
 }
 
 // SecondSiteRemedy ends the errors that the setting acknowledge_sites causes.
-const SecondSiteRemedy = "Bring a second site back, or accept the risk of one site with " +
-	"'lockstep setting put acknowledge_sites 1'."
+const SecondSiteRemedy = "Bring a second site back, or accept the risk of storing new data at only one site by " +
+	"running 'lockstep setting put acknowledge_sites 1'."
 
 // CheckSecondSite returns an error if a second site is needed and none is in contact.
 func (r *Request) CheckSecondSite(ctx context.Context) error {

@@ -58,7 +58,7 @@ func (r *Request) ValidUntil() int64 {
 }
 
 // ErrSessionEnds is the cause of a refusal that follows from the age of the caller's session alone.
-var ErrSessionEnds = errors.New("the session is at its end")
+var ErrSessionEnds = errors.New("the session is about to expire")
 
 // standsWithoutLeader reports whether a node that is cut off may return a refusal unconfirmed. Clients log in again
 // when they are told that their session has ended, but not when a node is unavailable.

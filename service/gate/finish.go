@@ -65,7 +65,7 @@ var ErrApplied = errors.New("the change was made")
 
 func (r *Request) errAuditBlocked(err error) error {
 	if !r.applied && len(r.intents) > 0 { // Clients would repeat the change after CodeAuditBlocked.
-		return kms.Errorf(kms.CodeOutcomeUnknown, "The change may have been made, and this node cannot write its "+
+		return kms.Errorf(kms.CodeOutcomeUnknown, "The change may have been made, but this node cannot write its "+
 			"audit log. Retry on another node with the same idempotency key.").WithCause(err)
 	}
 	if !r.applied {

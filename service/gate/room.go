@@ -40,8 +40,8 @@ func (r *Request) admit(c *Change) error {
 			}
 		} else if g.Record > smallRecord && used >= limit+limit/reserveDivisor {
 			return limits.KeyBytes.Errorf("The account %s is far above limits.max_key_bytes_per_account, so no key "+
-				"or key policy can grow beyond %d bytes. To revoke access, set a key policy that is no larger than "+
-				"the current one, add a Deny to an identity policy, or disable the key.",
+				"or key policy can grow beyond %d bytes. You can still revoke access: set a key policy that is no "+
+				"larger than the current one, add a Deny to an identity policy, or disable the key.",
 				g.Account, smallRecord)
 		}
 	}

@@ -261,7 +261,8 @@ func lastUseOf(r *gate.Request, c *catalog.Credential) (last catalog.AccessKeyUs
 	case kms.CodeOf(err) == kms.CodeSealed:
 		return last, 0, err
 	case err != nil:
-		r.Logger.ErrorContext(r.Ctx, "the record of an access key's use does not open", "access_key", c.AccessKeyID, "error", err)
+		r.Logger.ErrorContext(r.Ctx, "the usage record of an access key cannot be read",
+			"access_key", c.AccessKeyID, "error", err)
 	case written.At > last.At:
 		last = written
 	}

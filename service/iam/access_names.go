@@ -59,13 +59,14 @@ func findTarget(r *gate.Request, q *kms.AccessRequest) (*accessTarget, error) {
 		return nil, r.Denied(r.Op.Action, name)
 	case len(existing) == 0 && !q.Deleted && strings.HasPrefix(q.Issuer, "auth/"):
 		return nil, kms.Errorf(kms.CodeNotFound, "No secret ID has this accessor: see 'lockstep role secret-id "+
-			"list'. If it was deleted or used up, add --deleted.")
+			"list'. If the secret ID was deleted or used up, add --deleted.")
 	case len(existing) == 0 && !q.Deleted && q.Issuer != "":
 		return nil, kms.Errorf(kms.CodeNotFound, "This account has no provider or trust anchor %s. If it was "+
 			"deleted, add --deleted.", kms.Printable(q.Issuer))
 	case len(existing) == 0 && !q.Deleted:
 		return nil, kms.Errorf(kms.CodeNotFound, "This account has no user or role %s. For someone who signs in "+
-			"through a provider, give the subject and --issuer. For a deleted user, give user/NAME and --deleted.",
+			"through a provider, specify the subject and --issuer. For a deleted user, specify user/NAME and "+
+			"--deleted.",
 			name)
 	case len(candidates) > len(allowed): // The path of the other one is not for this caller.
 		return nil, kms.Errorf(kms.CodeValidation, "The name is ambiguous. Use %s.", allowed[0].resource)
@@ -115,8 +116,8 @@ func candidatesFor(r *gate.Request, q *kms.AccessRequest) (all []*accessTarget, 
 		if err := r.AllowOperation(); err != nil {
 			return nil, err
 		}
-		return nil, kms.Errorf(kms.CodeNotFound, "%s is not a user or role of this account. For the subject of a "+
-			"provider, add --issuer.", kms.Printable(q.Name))
+		return nil, kms.Errorf(kms.CodeNotFound, "%s is not a user or role of this account. For someone who signs in "+
+			"through an identity provider, add --issuer.", kms.Printable(q.Name))
 	}
 	return all, nil
 }

@@ -41,7 +41,7 @@ func isAppRoleAt(m *kms.AuthMount, i *catalog.Identity) bool {
 
 // verifySecretID returns the role and the secret id of a login. All failures look the same to the caller.
 func verifySecretID(r *gate.Request, m *kms.AuthMount, q *AppRoleLogin) (*catalog.Identity, *kms.SecretID, error) {
-	reason := "No role has both this role ID and a trust policy that names the auth mount."
+	reason := "No role has this role ID, or the role's trust policy does not list the auth mount."
 	roles := r.View.Peek("the role that is found is read again")
 	for _, i := range roles.Identities(m.Account, kms.TypeRole, "", role.limit.Max) {
 		if i.LoginSettings().RoleID != q.RoleID || !isAppRoleAt(m, i) {

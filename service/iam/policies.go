@@ -91,8 +91,8 @@ func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error
 		return nil, denied
 	}
 	if err == nil && p.Account == builtin.Account && r.Op.Mutates {
-		return nil, kms.Errorf(kms.CodeValidation, "%s is built in and cannot be changed. Create a policy of your "+
-			"own from its text, which 'lockstep policy version get %s' prints.", p.Name, arn)
+		return nil, kms.Errorf(kms.CodeValidation, "%s is built in and cannot be changed. To customize it, print its "+
+			"text with 'lockstep policy version get %s' and create your own policy from that text.", p.Name, arn)
 	}
 	return p, gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }

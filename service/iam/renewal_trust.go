@@ -38,7 +38,7 @@ func requireTrust(r *gate.Request, s *auth.Session) error {
 	return nil
 }
 
-const reasonUntrusted = "the role's trust policy no longer allows its login"
+const reasonUntrusted = "the role's trust policy no longer allows the login that created the token"
 
 func errNotRenewed(reason string) error {
 	return kms.Errorf(kms.CodeAccessDenied, "The token cannot be renewed, because %s.", reason)

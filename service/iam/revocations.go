@@ -18,7 +18,7 @@ func revokeOwnSession(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 func revoke(r *gate.Request, s *auth.Session, answer any) (*gate.Change, error) {
 	if s == nil || s.Certificate {
 		return nil, kms.Errorf(kms.CodeValidation, "the token was not revoked: it is an access key, which other "+
-			"programs may share. 'lockstep access-key deactivate' disables the key for all of them")
+			"programs may share. 'lockstep access-key deactivate' disables the key for all of those programs")
 	}
 	c := &gate.Change{Event: "session.revoked", Answer: answer}
 	if s.OwnsRecord() {
@@ -42,8 +42,8 @@ func revoke(r *gate.Request, s *auth.Session, answer any) (*gate.Change, error) 
 	}
 	list, fits := list.With(s)
 	if !fits {
-		return nil, limits.Revocations.Errorf("the token was not revoked: too many revoked sessions like it "+
-			"have not expired yet; %s", remedy)
+		return nil, limits.Revocations.Errorf("the token was not revoked: its revocation list is full of sessions "+
+			"that have not expired yet. As an alternative, %s", remedy)
 	}
 	return c, c.Put(r, ref, &kms.Revocations{Schema: 1, Entries: list})
 }

@@ -258,7 +258,7 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	settings := i.LoginSettings()
 	if settings.TokenUses > 0 && w.login == nil {
 		return nil, kms.Errorf(kms.CodeAccessDenied,
-			"The role issues limited-use tokens. Log in through the Vault API.")
+			"The role issues limited-use tokens, which only the Vault API supports. Log in through the Vault API.")
 	}
 	if settings.TokenTTL > 0 {
 		seconds = min(seconds, settings.TokenTTL)
@@ -278,9 +278,9 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 		}
 	}
 	if i.ValidFrom > r.LogNow()+auth.IssuedAhead {
-		return nil, kms.Errorf(kms.CodeConflict, "The sessions of this role are revoked until %s, because the clocks "+
-			"were ahead at the time of revocation. Correct the clocks, then run "+
-			"'lockstep role revoke-sessions %s' again.",
+		return nil, kms.Errorf(kms.CodeConflict, "This role cannot issue sessions until %s, because the clocks were "+
+			"ahead when its sessions were revoked. Correct the clocks, then run 'lockstep role revoke-sessions "+
+			"%s' again.",
 			audit.Stamp(kms.Time(i.ValidFrom)), i.Name)
 	}
 	s.Role, s.RoleID, s.Generation, s.Name = i.Name, i.ID, i.Generation, w.name

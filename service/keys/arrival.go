@@ -224,6 +224,7 @@ func CheckNotWaiting(k *catalog.Key, version int) error {
 		return nil
 	}
 	return kms.Errorf(kms.CodeInvalidState, "Version %d is waiting to be replicated to every site, so version %d is "+
-		"still in use. Try again when the site is back ('lockstep operator site status'), or lower the setting %s.",
+		"still in use. Try again when every site is reachable (see 'lockstep operator site status'). To shorten the "+
+		"wait for an unreachable site, lower the setting %s.",
 		version, k.Current().Version, kms.SettingSiteAwayAfter)
 }

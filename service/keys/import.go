@@ -415,8 +415,9 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	// Refuse for a key that was migrated from Vault. One missing version makes the whole key unusable. Vault may have
 	// exported the material only in encrypted form, in which case nobody has a copy to import again.
 	if k.Moved() {
-		return nil, kms.Errorf(kms.CodeUnsupported, "%s was migrated from Vault, and this may be the last copy of "+
-			"its material. Disable the key, or retire old versions with min_decryption_version.", k.ARN)
+		return nil, kms.Errorf(kms.CodeUnsupported, "Cannot delete the key material: %s was migrated from Vault, and "+
+			"this may be the last copy of its material. Disable the key instead, or retire old versions with "+
+			"min_decryption_version.", k.ARN)
 	}
 	c.Answer = &kms.KeyMaterialAnswer{KeyID: k.ARN, KeyMaterialID: id}
 	changed := k.Key

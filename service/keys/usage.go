@@ -26,7 +26,7 @@ func knownUsage(r *gate.Request, k *catalog.Key) (kms.Usage, error) {
 		return u, err
 	}
 	if err != nil {
-		r.Logger.ErrorContext(r.Ctx, "the record of a key's use does not open", "key", k.ARN, "error", err)
+		r.Logger.ErrorContext(r.Ctx, "the usage record of a key cannot be read", "key", k.ARN, "error", err)
 	}
 	if written == nil {
 		return u, nil

@@ -129,21 +129,21 @@ func responseError(operation string, status int, body []byte) *Error {
 	if status >= http.StatusBadGateway {
 		return failed(Unreachable, fmt.Sprintf("or its key manager failed with status %d. Try again", status))
 	}
-	return invalid(fmt.Sprintf("it has status %d", status))
+	return invalid(fmt.Sprintf("it has the unexpected status %d", status))
 }
 
 // namedError returns nil for a name that is not in the specification's table of errors.
 func namedError(operation, name string) *Error {
 	only := func(fits bool, f Fault, text string) *Error {
 		if !fits {
-			return invalid("it reports " + name + " to the request for " + operation)
+			return invalid("it reports " + name + ", which is not a valid error for " + operation)
 		}
 		return failed(f, text)
 	}
 	aboutKey := operation != opHealth
 	switch name {
 	case "AuthenticationFailedException":
-		return failed(BadCredential, "rejected the key store's credential. Update it, and check the clocks")
+		return failed(BadCredential, "rejected the key store's credential. Update the credential, and check the clocks")
 	case "AccessDeniedException":
 		return failed(Denied, "denied access. Check its authorization rules")
 	case "ThrottlingException":

@@ -93,7 +93,7 @@ func parseEC(der []byte, curve asn1.ObjectIdentifier, size int) (ecRaw, error) {
 	}
 	var named asn1.ObjectIdentifier
 	if err := unmarshalExact(outer.Algorithm.Parameters.FullBytes, &named); err != nil || !named.Equal(curve) {
-		return ecRaw{}, errors.New("a private key of another curve")
+		return ecRaw{}, errors.New("the private key does not use the expected curve")
 	}
 	var inner ecPrivateKey
 	if err := unmarshalExact(outer.PrivateKey, &inner); err != nil {
@@ -101,14 +101,15 @@ func parseEC(der []byte, curve asn1.ObjectIdentifier, size int) (ecRaw, error) {
 	}
 	defer secret.Wipe(inner.PrivateKey)
 	if inner.Version != 1 || inner.Curve != nil && !inner.Curve.Equal(curve) {
-		return ecRaw{}, fmt.Errorf("an elliptic curve private key of version %d, curve %v", inner.Version, inner.Curve)
+		return ecRaw{}, fmt.Errorf("the elliptic curve private key has the wrong version (%d) or curve (%v)",
+			inner.Version, inner.Curve)
 	}
 	digits := inner.PrivateKey
 	for len(digits) > size && digits[0] == 0 {
 		digits = digits[1:]
 	}
 	if len(digits) == 0 || len(digits) > size {
-		return ecRaw{}, fmt.Errorf("a private key of %d bytes", len(digits))
+		return ecRaw{}, fmt.Errorf("the private key has the wrong length for its curve (%d bytes)", len(digits))
 	}
 	scalar := make(secret.Bytes, size)
 	copy(scalar[size-len(digits):], digits)

@@ -175,5 +175,5 @@ func (r ecRaw) checkPublic(point []byte) error {
 	if bytes.Equal(r.public, compressed) {
 		return nil
 	}
-	return errors.New("the public key is not that of the private key")
+	return errors.New("the public key does not match the private key")
 }

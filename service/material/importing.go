@@ -86,7 +86,7 @@ func parseWrappingKey(private []byte) (*rsaKey, error) {
 		}
 	}
 	k.wipe()
-	return nil, errors.New("an RSA key of another size than wrapping keys have")
+	return nil, errors.New("the RSA key size is not supported for wrapping keys")
 }
 
 // unwrapAES decrypts RSA_AES_KEY_WRAP. If the OAEP part fails to decrypt, it continues with a random AES key, so that
@@ -94,7 +94,7 @@ func parseWrappingKey(private []byte) (*rsaKey, error) {
 func unwrapAES(key *rsaKey, h crypto.Hash, wrapped []byte) ([]byte, error) {
 	size := key.key.Size()
 	if len(wrapped) < size {
-		return nil, errors.New("shorter than the modulus")
+		return nil, errors.New("the wrapped key material is shorter than the RSA modulus")
 	}
 	kek := randomBytes(kekSize)
 	defer kek.Wipe()
@@ -103,7 +103,7 @@ func unwrapAES(key *rsaKey, h crypto.Hash, wrapped []byte) ([]byte, error) {
 	if len(opened) == kekSize {
 		copy(kek, opened)
 	} else if oaepErr == nil {
-		oaepErr = fmt.Errorf("an AES key of %d bytes", len(opened))
+		oaepErr = fmt.Errorf("the AES wrapping key has the wrong length (%d bytes)", len(opened))
 	}
 	wrapper, err := kwp.NewKWP(kek)
 	if err != nil {
@@ -158,7 +158,7 @@ func ParseImport(spec kms.KeySpec, plain []byte) (secret.Bytes, error) {
 			// Parsing checks that the numbers are consistent, but not that the factors are prime. This runs the
 			// Baillie-PSW test.
 			if !prime.ProbablyPrime(0) {
-				return nil, errImport(spec, errors.New("a factor is not prime"))
+				return nil, errImport(spec, errors.New("a factor of the RSA modulus is not prime"))
 			}
 		}
 	}

@@ -74,7 +74,7 @@ func generatePrivate(spec kms.KeySpec) (privateKey, error) {
 		defer seed.Wipe()
 		return parseMLKEM(spec, seed)
 	default:
-		return nil, fmt.Errorf("material: nothing makes keys of spec %s", spec)
+		return nil, fmt.Errorf("material: cannot generate keys of spec %s", spec)
 	}
 }
 
@@ -83,7 +83,7 @@ func generatePrivate(spec kms.KeySpec) (privateKey, error) {
 // AllowedFIPS rejects gives CodeUnsupported. The caller remains responsible for wiping plain.
 func Open(spec kms.KeySpec, plain []byte) (*Key, error) {
 	if _, known := spec.Spec(); !known {
-		return nil, errUnusable(fmt.Errorf("key spec %s", spec))
+		return nil, errUnusable(fmt.Errorf("unknown key spec %s", spec))
 	}
 	if err := CheckSupported(spec); err != nil {
 		return nil, err

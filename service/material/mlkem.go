@@ -24,7 +24,7 @@ type mlkemKey struct {
 
 func parseMLKEM(spec kms.KeySpec, seed []byte) (*mlkemKey, error) {
 	if len(seed) != mlkemSeedSize {
-		return nil, fmt.Errorf("an ML-KEM seed of %d bytes instead of %d", len(seed), mlkemSeedSize)
+		return nil, fmt.Errorf("the ML-KEM seed has %d bytes instead of %d", len(seed), mlkemSeedSize)
 	}
 	k := &mlkemKey{seed: cloneSecret(seed)}
 	var err error
@@ -106,7 +106,7 @@ func (d decapsulator512) Encapsulator() crypto.Encapsulator { return encapsulato
 
 func (d decapsulator512) Decapsulate(ciphertext []byte) ([]byte, error) {
 	if len(ciphertext) != mlkem512.CiphertextSize {
-		return nil, fmt.Errorf("an ML-KEM-512 ciphertext of %d bytes", len(ciphertext))
+		return nil, fmt.Errorf("the ML-KEM-512 ciphertext has the wrong length (%d bytes)", len(ciphertext))
 	}
 	shared := make([]byte, mlkem512.SharedKeySize)
 	d.private.DecapsulateTo(shared, ciphertext)

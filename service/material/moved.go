@@ -41,7 +41,8 @@ func ParseVault(cipher string, plain []byte) (secret.Bytes, error) {
 		return nil, err
 	}
 	if len(plain) != size {
-		return nil, errImport(kms.SymmetricDefault, fmt.Errorf("%d bytes for %s", len(plain), cipher))
+		return nil, errImport(kms.SymmetricDefault, fmt.Errorf("the key has the wrong length (%d bytes) for the "+
+			"cipher %s", len(plain), cipher))
 	}
 	stored := make(secret.Bytes, SymmetricSize)
 	copy(stored, plain)
@@ -94,7 +95,7 @@ func deriveVault(kdf string, key, context []byte) ([]byte, error) {
 		h.Write(slices.Concat([]byte{0, 0, 0, 0}, context, []byte{0, 0, 1, 0}))
 		return h.Sum(nil), nil
 	}
-	return nil, errUnusable(fmt.Errorf("key derivation %s", kdf))
+	return nil, errUnusable(fmt.Errorf("unknown key derivation function %s", kdf))
 }
 
 func vaultAEAD(name string, key []byte) (cipher.AEAD, error) {

@@ -46,7 +46,7 @@ func parseRSA(bits int, der []byte) (*rsaKey, error) {
 	}
 	if n := k.key.N.BitLen(); n != bits {
 		k.wipe()
-		return nil, fmt.Errorf("an RSA key of %d bits instead of %d", n, bits)
+		return nil, fmt.Errorf("the RSA key has %d bits instead of %d", n, bits)
 	}
 	return k, nil
 }
@@ -66,9 +66,9 @@ func parseAnyRSA(der []byte) (*rsaKey, error) {
 	case !ok:
 		return nil, errors.New("not an RSA private key")
 	case len(key.Primes) != 2:
-		err = fmt.Errorf("an RSA key of %d primes", len(key.Primes))
+		err = fmt.Errorf("the RSA key has %d prime factors instead of 2", len(key.Primes))
 	case FIPS() && key.E < 65537:
-		err = fmt.Errorf("an RSA key with exponent %d in FIPS mode", key.E)
+		err = fmt.Errorf("the RSA public exponent is %d, but FIPS mode requires at least 65537", key.E)
 	default:
 		return k, nil
 	}

@@ -61,7 +61,7 @@ func OpenMoved(spec kms.KeySpec, plain, hmacKey []byte) (*Key, error) {
 // CheckVaultHMACKey returns CodeIncorrectKeyMaterial unless key has the length of one of Vault's HMAC keys.
 func CheckVaultHMACKey(key []byte) error {
 	if len(key) < minVaultHMACKey || len(key) > maxVaultHMACKey {
-		return errImport(kms.HMAC256, fmt.Errorf("an HMAC key of %d bytes from Vault", len(key)))
+		return errImport(kms.HMAC256, fmt.Errorf("the HMAC key from Vault has an invalid length (%d bytes)", len(key)))
 	}
 	return nil
 }

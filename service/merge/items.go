@@ -94,7 +94,7 @@ func (d *difference) needs(body any) (all []kms.RecordOrigin) {
 		defer catalog.WipeBody(ours)
 		if origin(ours) != origin(other) && (ours != nil || d.parting.changedHere(ref)) {
 			d.acceptable = false
-			d.advice = "It depends on the " + s.what + " " + s.name + ", which was deleted or is a different one here"
+			d.advice = "It depends on the " + s.what + " " + s.name + ", which was deleted or replaced here"
 		}
 	}
 	need(ids.Account(account))

@@ -233,8 +233,8 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	}
 	if q.RepeatRevocations {
 		if !m.selected.selectsAll() {
-			return nil, kms.Errorf(kms.CodeValidation, "Revocations can only be repeated for the entire cluster "+
-				"state. Do not specify a key or secret. Nothing was changed.")
+			return nil, kms.Errorf(kms.CodeValidation, "--repeat-revocations works only for the entire cluster "+
+				"state, so you cannot also specify a key or secret. Nothing was changed.")
 		}
 		if err := checkLeftBehind(r.View.State(), m.backup.State()); err != nil {
 			return nil, err
@@ -255,7 +255,8 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 func (m *merger) checkLevel(now *catalog.View) error {
 	if level := m.backup.State().Level(); level > now.State().Level() {
 		return kms.Errorf(kms.CodeLevelNotTaken,
-			"The backup is at level %d, which is above the cluster's level: see 'lockstep operator level'.", level)
+			"The backup uses data format level %d, which is above the cluster's level: see 'lockstep operator level'.",
+			level)
 	}
 	return nil
 }

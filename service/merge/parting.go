@@ -79,9 +79,9 @@ func (p *parting) mayHaveForgotten(kind fsm.Kind) bool {
 func checkLeftBehind(now, backup *fsm.View) error {
 	restored, _ := now.Restored()
 	if began := now.Began(); began == fsm.FirstEpoch || began == backup.Began() || began == restored.Epoch {
-		return kms.Errorf(kms.CodeConflict, "Revocations can only be repeated from nodes that were excluded by a "+
-			"failover or recovery, and this data is not from such a node. Nothing was changed. Merge it without "+
-			"--repeat-revocations, which lists any revocations that the cluster lacks.")
+		return kms.Errorf(kms.CodeConflict, "This data is not from a node that was excluded by a failover or "+
+			"recovery, so its revocations cannot be applied automatically. Nothing was changed. Merge it without "+
+			"--repeat-revocations. The merge then lists any revocations that the cluster lacks.")
 	}
 	return nil
 }

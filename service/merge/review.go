@@ -105,7 +105,8 @@ func (v *review) checkUnchanged(start *fsm.View, ref fsm.Ref) error {
 	case fingerprint(v.r, v.guardAt(v.ours, v.item.Field)) != v.item.Here ||
 		origin(v.ours) != v.item.Record.Origin || deleted > v.item.Created || v.mayBeClosedAgain(start, ref):
 		return kms.Errorf(kms.CodeConflict,
-			"The resource was changed here after the rejoin. Repeat the change manually, or dismiss the item.")
+			"The resource was changed here after the rejoin, so the item can no longer be accepted. Repeat the "+
+				"change manually, or dismiss the item.")
 	}
 	return nil
 }
@@ -135,8 +136,8 @@ func (v *review) accept(c *gate.Change) error {
 			return err
 		}
 		if catalog.WipeBody(other); origin(other) != need.Origin {
-			return kms.Errorf(kms.CodeConflict, "The item depends on the %s. Accept the item for that resource "+
-				"first. If the resource was deleted or replaced here, dismiss this item.", need.Name)
+			return kms.Errorf(kms.CodeConflict, "The item depends on the %s. First accept the open item for that "+
+				"resource. If the resource was deleted or replaced in this cluster, dismiss this item.", need.Name)
 		}
 	}
 	if f, key := v.fieldAt(v.item.Field); f != nil {
@@ -148,7 +149,7 @@ func (v *review) accept(c *gate.Change) error {
 	}
 	if v.fingerprint() != v.item.There {
 		return kms.Errorf(kms.CodeConflict, "The change exceeds a limit of the resource, such as the number of tags "+
-			"or versions. Remove one, and accept the item again.")
+			"or versions. Make room in the resource, for example by removing a tag, and accept the item again.")
 	}
 	var scopes []fsm.ScopeID
 	for _, scope := range v.item.Scopes {

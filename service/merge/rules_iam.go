@@ -94,7 +94,7 @@ func putInline(i *kms.Identity, name, text string) {
 func deleteIdentity(d *difference, ours, _ *kms.Identity) {
 	switch {
 	case d.unsure:
-		d.missing(deletedThere + ", unless that was another of this name")
+		d.missing(deletedThere + ", unless that was a different identity with the same name")
 	case ours.Type != kms.TypeGroup:
 		d.lockOut(ours)
 		if ours.Inline[deletedPolicy] == denyAll {

@@ -96,7 +96,7 @@ var keyRule = rule{
 func leftInSource(flag string) func(*difference) {
 	return func(d *difference) {
 		d.advice = "To bring it back, merge the old data directory with 'lockstep operator snapshot merge DIR " +
-			flag + " NAME' before its node removes it"
+			flag + " NAME' before the node removes that directory"
 	}
 }
 

@@ -205,8 +205,8 @@ func create(r *gate.Request, q *kms.CreateMountRequest) (*gate.Change, error) {
 		takesOver && !(r.View.Taken(level.UndoValues) && r.View.WasMount(r.Scope.Account, q.Path)):
 		return nil, errInUse(q.Path, ", by secrets")
 	case takesOver && held(r, q.Path, r.View.HoldsNewEntries) != "":
-		return nil, errInUse(q.Path, ", by secrets that were written after the mount was disabled. To move them into "+
-			"the mount, hide them with 'lockstep secret delete', enable the mount, and undelete them")
+		return nil, errInUse(q.Path, ", by secrets that were written after the mount was disabled. To move those "+
+			"secrets into the mount, hide them with 'lockstep secret delete', enable the mount, and undelete them")
 	case hasSecrets && isVersion1:
 		return nil, errInUse(q.Path, fmt.Sprintf(", by secrets that are served as KV version 2. To change that, run "+
 			"'lockstep mount enable %s --type kv' and 'lockstep mount tune %[1]s --kv-version 1'", q.Path))

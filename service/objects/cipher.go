@@ -98,7 +98,7 @@ func checkUsable(o *kms.Object, usage uint32, now int64) error {
 	case o.State == kms.ObjectPreActive:
 		return errState(o, "it must be activated first")
 	case usage == mayEncrypt && o.State != kms.ObjectActive:
-		return errState(o, "it only decrypts")
+		return errState(o, "it can only be used to decrypt")
 	case usage == mayEncrypt && stops && now/1000 >= stop:
 		return kms.Errorf(kms.CodeInvalidState, "The key's Protect Stop Date has passed.")
 	case usage == mayDecrypt && starts && now/1000 < start:

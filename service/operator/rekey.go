@@ -112,7 +112,7 @@ func checkCanRekey(r *gate.Request) error {
 	}
 	if staged := r.View.StagedAt(); staged > r.LogNow()-restoreIdleTimeout.Milliseconds() {
 		return kms.Errorf(kms.CodeConflict, "A backup is being restored: data was last uploaded at %s. If the "+
-			"restore was abandoned, start the rekey %d minutes after that time.",
+			"restore was abandoned, you can start the rekey %d minutes after that upload.",
 			audit.Stamp(kms.Time(staged)), int(restoreIdleTimeout.Minutes()))
 	}
 	return nil

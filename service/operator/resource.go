@@ -56,8 +56,8 @@ func (l *lookupQueues) resolveResource(r *gate.Request, ask *eventsQuestion, nam
 			return nil, err
 		}
 	}
-	doubt := "Not all audit records could be searched for a deleted resource of this name. To select a deleted " +
-		"resource, use its ARN: " +
+	doubt := "Not all audit records could be searched, so a deleted resource with this name may have been missed. To " +
+		"select a deleted resource, use its ARN: " +
 		strings.Join(unchecked, " or ")
 	if len(known) == 0 && all[0].kind != kms.AuditResourceKey && len(unchecked) > 0 {
 		return nil, kms.Errorf(kms.CodeNotFound, "Nothing named %s exists now. %s", kms.Printable(name), doubt)

@@ -121,7 +121,7 @@ func (v *review) grants(who *actor, op *kms.Operation, t *target) (all []policy.
 
 func (v *review) constraints(g *catalog.Grant, operation kms.GrantOperation, t *target) policy.Outcome {
 	if operation == "CreateGrant" {
-		return policy.If("the new grant allows no more than its own")
+		return policy.If("the new grant allows no more than the caller's own grant")
 	}
 	o, c := policy.Always, g.Constraints
 	if c == nil || !slices.Contains(gate.OperationsWithContext, operation) {

@@ -138,8 +138,8 @@ func (v *review) addIdentity(a *kms.WhoCanAnswer, who *actor, op *kms.Operation,
 		a.Principals = append(a.Principals, v.outsiders(who)...)
 	}
 	if op == kms.OpDecrypt && v.analyze(who, reEncryptFrom, t).Level > who.way.Level {
-		v.warn("The policies allow kms:ReEncryptFrom more widely than this action. A caller can use it to move data " +
-			"to a key that the caller may decrypt with. Review that action too.")
+		v.warn("The policies allow kms:ReEncryptFrom more widely than this action. A caller could re-encrypt data " +
+			"under another key, and then decrypt it with that key. Review kms:ReEncryptFrom too.")
 	}
 	if direct.Level == policy.No {
 		return

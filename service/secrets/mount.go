@@ -27,8 +27,9 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 			m.Path)
 	case r.DryRun: // The dry run of a move has not enabled its mounts.
 	case m.Enabled == 0 && catalog.RequireMounts.In(r.View) && !r.View.HoldsSecrets(s.Scope, m.Path):
-		return nil, kms.Errorf(kms.CodeNotFound, "There is no mount %s/, and the setting %s is on. If the name is "+
-			"correct, run 'lockstep mount enable %[1]s --type kv'", m.Path, kms.SettingRequireMounts).
+		return nil, kms.Errorf(kms.CodeNotFound, "There is no mount %s/, and the setting %s requires you to enable a "+
+			"mount before writing to it. If the name is correct, run 'lockstep mount enable %[1]s --type kv'",
+			m.Path, kms.SettingRequireMounts).
 			WithCause(vaultrules.ErrNoMount)
 	}
 	return m, nil

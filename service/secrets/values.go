@@ -97,7 +97,7 @@ func keyFor(r *gate.Request, s *kms.Secret) (*catalog.Key, error) {
 		k, _, err := r.LookUp(r.Scope, kms.KeyRef{ID: id})
 		if errors.Is(err, catalog.ErrNotFound) {
 			return nil, kms.Errorf(kms.CodeInvalidState,
-				"The key %s, which encrypted the secret %s, is deleted: specify a key for the next version.",
+				"The key %s, which encrypted the secret %s, is deleted: specify a key to encrypt the new version.",
 				id, s.Name)
 		}
 		return k, err

@@ -36,7 +36,7 @@ const (
 	textsOffset    = createdOffset + 8
 )
 
-var errMalformed = errors.New("the short form of a key is malformed")
+var errMalformed = errors.New("the compact encoding of a key record is malformed")
 
 // IsSimpleKey reports whether k is a simple key: it has one version of material and sets only Rotation and the fields
 // of the compact form. All other fields must be zero, so that the compact form never silently drops a field that is
