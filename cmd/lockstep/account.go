@@ -87,7 +87,7 @@ func (a commands) accountList() *cobra.Command {
 func (a commands) accountSuspend() *cobra.Command {
 	r := &kms.AccountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "suspend ACCOUNT", Short: "Block an account until you resume it",
-		Long: `Blocks an account's credentials, sessions and logins at every API, and stops other accounts from using
+		Long: `Blocks an account's credentials, sessions and logins in all APIs, and stops other accounts from using
 its keys. Suspending an account never requires two-person approval. Scheduled rotations and deletions continue.
 
 If the account's root access key was stolen, run 'lockstep operator root-access-key --tenant ID' to replace that key

@@ -106,7 +106,7 @@ func readCertificate(file string) (*x509.Certificate, error) {
 	other, ok := errors.AsType[*text.OtherBlockError](err)
 	switch {
 	case ok && other.Type != "" && !bytes.Contains(content, []byte("CERTIFICATE-----")):
-		return nil, fmt.Errorf("the file contains a %s and no certificate: specify the certificate file instead",
+		return nil, fmt.Errorf("the file contains a %s but no certificate: specify the certificate file instead",
 			other.Type)
 	case ok && other.Type != "":
 		return nil, fmt.Errorf("the file also contains a %s: renew a copy that contains only the certificate",

@@ -29,7 +29,7 @@ func (a commands) doctor() *cobra.Command {
 		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
 		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state,
 certificates, free space, the audit log, key shares, backups, versions, feature levels, voters, sites and fault
-tolerance. It names keys that nobody can manage, limits that are nearly reached, and changes that are waiting
+tolerance. It lists keys that nobody can manage, limits that are nearly reached, and changes that are waiting
 for approval. It suggests a fix for each problem, and always lists what it could not check.
 
 It also lists unmet items of the production checklist: separate machines, synchronized clocks, no swap, limits for
@@ -87,7 +87,7 @@ func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (
 		Hidden: []string{"the running cluster, and the contents of encrypted records: run 'lockstep doctor'"}}
 	switch {
 	case dir != "" && configFile != "":
-		return nil, cli.UsageErrorf("--config names the data directory: omit --data-dir")
+		return nil, cli.UsageErrorf("--config already specifies the data directory: omit --data-dir")
 	case configFile != "":
 		cfg, err := config.Load(configFile, os.LookupEnv, nil)
 		if err != nil {

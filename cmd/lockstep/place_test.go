@@ -102,7 +102,7 @@ func TestSaveToBucket(t *testing.T) {
 		{"save", "s3://backups/prod/a.backup", 1, "backups are never overwritten"},
 		{"save", "s3://backups/prod/monday", 0, "VERIFIED"},
 		{"verify", "s3://backups/prod/monday", 0, "VERIFIED"},
-		{"verify", "s3://backups/prod", 1, "name the file"},
+		{"verify", "s3://backups/prod", 1, "specify a backup file"},
 		{"save", "s3://backups/prod", 1, "is not a file name"},
 		{"save", "s3://backups/other/", 1, "is not a file name"},
 		{"save", "s3://backups", 1, "is not a file name"},

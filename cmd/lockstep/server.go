@@ -170,6 +170,6 @@ func checkConfig(out io.Writer, cfg config.Node) error {
 		fmt.Fprintln(out, "warning: allow_unlocked_memory is set; key memory may be swapped to disk")
 	}
 	fmt.Fprintln(out, "not checked: the data directory, whether audit sinks accept records, ports,")
-	fmt.Fprintln(out, "and whether a region that is left out still holds keys")
+	fmt.Fprintln(out, "and whether keys exist in a region that the regions setting omits")
 	return nil
 }

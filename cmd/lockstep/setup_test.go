@@ -148,9 +148,9 @@ func TestSetupOverwritesNothing(t *testing.T) {
 		{"", "a=10.0.0.9", "already has node a=10.0.0.1:8200"},
 		{"", "e=10.0.0.4", "need the same port"},
 		{"", "a=10.0.0.1 --host other", "cert renew"},
-		{"prod/operator", "e=10.0.0.5", "restore it"},
-		{"prod/operator/ca-key.pem", "e=10.0.0.5", "need the CA"},
-		{"prod/operator/nodes.txt", "e=10.0.0.5", "did not write it"},
+		{"prod/operator", "e=10.0.0.5", "restore the missing folder"},
+		{"prod/operator/ca-key.pem", "e=10.0.0.5", "without the CA"},
+		{"prod/operator/nodes.txt", "e=10.0.0.5", "did not create that folder"},
 		{"prod/operator/added-d.txt", "d=10.0.0.4", "already exists: move it"},
 		{"prod/a/api-key.pem", three, "lacks api-key.pem"},
 	} {
@@ -198,7 +198,7 @@ func TestSetupLeavesTheDraftOfAnotherRun(t *testing.T) {
 func TestSetupRefusesBeforeItWrites(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for args, want := range map[string]string{
-		"": "NAME=HOST is missing", "a": "write NAME=HOST", "a=": "write NAME=HOST", "../a=h": "a name must have",
+		"": "NAME=HOST is missing", "a": "as NAME=HOST", "a=": "as NAME=HOST", "../a=h": "a node name must have",
 		"operator=h": "operator's folder", "a=https://h": "not a URL", "a=h:0": "a port must be",
 		"a=h:65500": "a port must be",
 		"a=0.0.0.0": "cannot connect", "a=fe80::1%eth0": "cannot connect", "a=10.0.0.256": "neither",

@@ -27,12 +27,17 @@ const sharesHelp = "\n\nThe command requires as many key shares as it takes to u
 func (a commands) enable() *cobra.Command {
 	cmd := &cobra.Command{Use: "enable --approver NAME=FILE... [SHARE...]", Args: keyshares.Args,
 		Short: "Turn approvals on, or replace the approvers",
-		Long: `Turns approvals on. If they are already on, the command replaces all approvers
-and discards the pending requests and signatures. The command first lists the
-existing retention limits and expiry dates, which continue to destroy data
-without approval. By default, the command waits up to 30 seconds for all nodes
-at all sites to apply the change, and then lists any nodes that have not
-confirmed it.` + sharesHelp,
+		Long: `Turns approvals on, so that destroying a key or secret requires signatures from
+approvers. If approvals are already on, the command replaces all approvers and
+discards the pending requests and signatures.
+
+Some settings destroy data automatically, such as a limit on the number of
+versions of a secret, or an expiry date for imported key material. Any such
+settings that already exist stay in effect and do not need approval. The command
+lists them for you to review before it turns approvals on.
+
+By default, the command waits up to 30 seconds for all nodes at all sites to
+apply the change, and then lists any nodes that have not confirmed it.` + sharesHelp,
 		Example: `  lockstep approval enable --required 2 --approver ann=ann.pub \
     --approver bob=bob.pub --approver cy=cy.pub`}
 	q := &ceremony.EnableApprovalsRequest{}
@@ -65,7 +70,7 @@ confirmed it.` + sharesHelp,
 
 func (a commands) readApprovers(flags, args []string) (all []ceremony.Approver, err error) {
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }) {
-		return nil, cli.UsageErrorf("repeat --approver before each NAME=FILE")
+		return nil, cli.UsageErrorf("--approver takes only one value: repeat --approver before each NAME=FILE")
 	}
 	for _, flag := range flags {
 		name, file, _ := strings.Cut(flag, "=")
@@ -102,8 +107,8 @@ func (a commands) reviewEnable(ctx context.Context, c *client.Client, q *ceremon
 		fmt.Fprintln(w, "\nThis replaces the current approvers, and discards all requests and signatures.")
 	}
 	if q.Required == len(q.Approvers) {
-		fmt.Fprintln(w, "\nWarning: every approver must sign. If one key is lost, nothing can be approved\n"+
-			"until the holders of the key shares replace it. Consider adding an approver.")
+		fmt.Fprintln(w, "\nWarning: every approver must sign. If one approver loses their SSH key, nothing\ncan be "+
+			"approved until the key share holders replace that key. Consider adding\nan approver.")
 	}
 	return nil
 }
@@ -201,8 +206,8 @@ func (a commands) reviewDisable(ctx context.Context, c *client.Client) {
 		fmt.Fprintln(w, "No deletions are held for approval.")
 		return
 	}
-	fmt.Fprintln(w, "These deletions will proceed even if rejected, and immediately if they are due.\n"+
-		"First cancel any that you do not want.")
+	fmt.Fprintln(w, "These deletions will proceed even if rejected by an approver. Overdue deletions\nwill proceed "+
+		"immediately. First cancel any deletions that you do not want.")
 	printRequests(w, all)
 }
 

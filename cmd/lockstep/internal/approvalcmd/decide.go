@@ -235,7 +235,7 @@ func nextStep(p ceremony.PendingApproval) string {
 		return "\nThe deletion proceeds when due, unless an outage or restore has also put it on\nhold. 'lockstep " +
 			"status' reports such holds."
 	case p.State == "approved":
-		return " The requester can repeat it."
+		return "\nThe requester can now send the request again."
 	case p.RejectedBy == "" || !p.Held || found == nil:
 		return ""
 	case found[1] == "":

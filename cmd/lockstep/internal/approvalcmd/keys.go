@@ -124,8 +124,8 @@ func chooseKey(keys []ssh.Signer, all *ceremony.ApprovalsAnswer) (name string, c
 		}
 	}
 	if chosen == nil {
-		return "", nil, fmt.Errorf("found no approver's key (tried: %s). Use --key or ssh-add with one of the keys in "+
-			"'lockstep approval list'", cmp.Or(cli.JoinWords(tried), "none"))
+		return "", nil, fmt.Errorf("found no approver's key (tried: %s). Use --key or ssh-add to provide one of the "+
+			"keys that 'lockstep approval list' shows", cmp.Or(cli.JoinWords(tried), "none"))
 	}
 	return name, chosen, nil
 }

@@ -98,7 +98,7 @@ const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, m
 func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
 	flags.StringVar(&q.Principal, "principal", "",
-		"name, ARN or access key ID of the user, role or person that made the call or started the caller's session")
+		"the caller, or whoever started the caller's session (name, ARN or access key ID)")
 	cli.KeyVar(cmd, &q.KeyID, "key", "the key (ID, ARN or alias), key store or KMIP object that the call accessed")
 	flags.StringVar(&q.Resource, "resource", "", "the key, secret, folder or KMIP object, by name or ARN")
 	cmd.MarkFlagsMutuallyExclusive("key", "resource")

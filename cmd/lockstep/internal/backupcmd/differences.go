@@ -53,8 +53,7 @@ func summarizeDifferences(all []ceremony.Difference, others int) string {
 // announceBackup describes the backup and the key shares it needs, if the command is running on a terminal.
 func (a commands) announceBackup(s *backupSummary) {
 	if a.CanAsk() {
-		fmt.Fprintf(a.Err, "%s has the state of %s with %s.\n"+
-			"It opens with %s with\n%s.\n",
+		fmt.Fprintf(a.Err, "%s has the cluster's state as of %s, with %s.\nDecrypting it requires %s with\n%s.\n",
 			s.File, s.At.Format(time.RFC3339), text.Count(int(s.Keys), "key"),
 			text.Plural(s.Shares, "the key share that begins",
 				fmt.Sprintf("%d of the %d key shares that begin", s.Threshold, s.Shares)), s.SharePrefix)

@@ -28,15 +28,15 @@ func suggestBackupSources(at string, files []store.File) string {
 		}
 	}
 	if len(choices) > 0 {
-		return "name the file: " + joinFirstFew(choices)
+		return "specify a backup file: " + joinFirstFew(choices)
 	}
 	for _, dir := range dataDirsNear(at) {
 		choices = append(choices, "'lockstep operator snapshot merge "+text.ShellWord(dir)+"'")
 	}
 	if len(choices) > 0 {
-		return "name the file, or merge the data directory of a stopped node: " + joinFirstFew(choices)
+		return "specify a backup file, or merge the data directory of a stopped node: " + joinFirstFew(choices)
 	}
-	return "name the file"
+	return "specify a backup file"
 }
 
 // dataDirsNear returns the node data directories that it finds among the given directory, its parent and its children.

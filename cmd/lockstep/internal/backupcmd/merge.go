@@ -152,7 +152,7 @@ func (a commands) merge(cmd *cobra.Command, c *client.Client, f *archive.File, r
 	}
 	wait, meta := waitForBackupCall(cmd, c)
 	for {
-		done := a.PrintIfSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
+		done := a.PrintIfSlow("The cluster is comparing and merging. If interrupted, run the command again.")
 		answer, err = c.MergeSnapshot(ctx, r, wait...)
 		done()
 		if err == nil && answer.Merged && cmd.Flags().Changed("wait-timeout") {
@@ -202,8 +202,8 @@ func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSn
 		}
 	}
 	if answer.Merged && answer.OthersLeft > 0 && len(r.Keys)+len(r.Secrets) > 0 {
-		return errors.New("the merge may be incomplete, so keep the backup: specify fewer keys and secrets to see " +
-			"which were not merged")
+		return errors.New("the merge may be incomplete, so keep the backup: there are too many unmerged items to " +
+			"list; specify fewer keys and secrets to see which were not merged")
 	}
 	return nil
 }

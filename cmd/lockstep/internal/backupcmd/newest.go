@@ -110,7 +110,7 @@ func newestBackupIn(ctx context.Context, p store.Store, at string, now time.Time
 		if all[0][0].Cluster != all[len(all)-1][0].Cluster {
 			whose = "several clusters"
 		}
-		return n, nil, fmt.Errorf("%s has backups of %s: name the backup to use. The newest of each: %s",
+		return n, nil, fmt.Errorf("%s has backups of %s: specify the backup to use. The newest of each: %s",
 			at, whose, strings.Join(rivals, ", "))
 	}
 	if latest[0] != n {

@@ -75,9 +75,10 @@ func OpenItemAdvice(ctx context.Context, a *cli.App, addr string, merges ...cere
 		return OpenItemCommands + "To list them again:\n  lockstep operator open-item list\n"
 	case len(merges) > 0 && !recordsOpenItems(ctx, a, addr):
 		return `
-Below level 5, unapplied changes are not recorded, and may not all be listed.
-Repeat the revocations and other changes that you need manually, or finish the
-upgrade and run this command again within 30 days. To check the level:
+Below level 5, the cluster does not record unapplied changes, and those changes
+may not all be listed. Manually repeat the revocations and other changes that
+you need, or finish the upgrade and run this command again within 30 days.
+To check the cluster's feature level:
   lockstep operator level
 `
 	}

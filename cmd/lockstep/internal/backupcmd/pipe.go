@@ -135,8 +135,8 @@ func (a commands) readStandardInput() (store.Content, error) {
 type consumedStdin struct{}
 
 func (consumedStdin) Read([]byte) (int, error) {
-	return 0, cli.UsageErrorf("standard input carries the backup, and there is no terminal for prompts: pass the " +
-		"shares as arguments, or pass the backup as <(COMMAND)")
+	return 0, cli.UsageErrorf("cannot read the key shares, because standard input carries the backup and there is " +
+		"no terminal for prompts: pass the shares as arguments, or pass the backup as <(COMMAND)")
 }
 
 // isStandardOutput reports whether path is "-" or another name for standard output. A regular file that already has
@@ -151,7 +151,7 @@ func (a commands) openPipe(path string) (w io.Writer, done func() error, err err
 	if a.isStandardOutput(path) {
 		if isTerminal(a.Out) {
 			return nil, nil, cli.UsageErrorf(
-				"a backup cannot be written to a terminal: name a file, or redirect the output")
+				"a backup cannot be written to a terminal: specify a file, or redirect the output")
 		}
 		return a.Out, func() error { return nil }, nil
 	}
@@ -160,7 +160,7 @@ func (a commands) openPipe(path string) (w io.Writer, done func() error, err err
 	case err != nil:
 		return nil, nil, nil
 	case info.Mode()&fs.ModeDevice != 0:
-		return nil, nil, cli.UsageErrorf("%s is a terminal or another device: name a file, a pipe or a bucket", path)
+		return nil, nil, cli.UsageErrorf("%s is a terminal or another device: specify a file, a pipe or a bucket", path)
 	case info.Mode()&fs.ModeNamedPipe != 0, strings.HasPrefix(path, "/dev/fd/") && !info.IsDir() && info.Size() == 0:
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {

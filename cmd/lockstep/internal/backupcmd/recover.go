@@ -78,7 +78,7 @@ that this node knew to exist on any member. The cluster may have had later entri
 		RunE: func(*cobra.Command, []string) error {
 			switch {
 			case len(dirs) == 0:
-				return cli.UsageErrorf("--data-dir is required: the data directory of the stopped node")
+				return cli.UsageErrorf("--data-dir is required: specify the data directory of the stopped node")
 			case len(dirs) > 1 && !dry:
 				return cli.UsageErrorf("only one directory can be recovered; use --dry-run to find the one with the " +
 					"latest state")
@@ -145,7 +145,7 @@ func (r recoverAnswer) describeLoss() string {
 	if r.Heard > r.Last {
 		return fmt.Sprintf("the changes after index %d; the cluster reached at least index %d", r.Last, r.Heard)
 	}
-	return fmt.Sprintf("any changes after index %d; this node heard of none", r.Last)
+	return fmt.Sprintf("any changes after index %d; this node knows of no such changes", r.Last)
 }
 
 // isLater reports whether r has a later state than s. Within one epoch, the logs are compared as in a Raft election.
@@ -199,7 +199,7 @@ func (a commands) printLatest(dirs []string) error {
 func (a commands) warnOfOtherSites(r recoverAnswer) {
 	if len(r.OtherSites) > 0 {
 		fmt.Fprintf(a.Err, "Nodes at other sites: %s\n"+
-			"If they are only cut off, a recovery shuts them down when the link is back.\n"+
+			"If they are only cut off, this recovery will shut them down when they reconnect.\n"+
 			"If any site still runs, see 'lockstep operator site failover --help'.\n", strings.Join(r.OtherSites, ", "))
 	}
 }

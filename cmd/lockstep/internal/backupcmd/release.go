@@ -35,8 +35,8 @@ on hold. The erasure of destroyed KMIP objects is put on hold in the same cases 
   4. Run this command without --dry-run to resume the remaining deletions.
 
 Keys whose deletion date has passed are destroyed within minutes, so the command asks for confirmation (or requires
---yes without a terminal). If incorrect node clocks caused the cluster to record a future time as the current time,
-the command also corrects the recorded time.
+--yes without a terminal). If incorrect node clocks moved the cluster's time into the future, the command also
+corrects the cluster's time.
 
 The cancellation of a deletion may be recorded only in a newer backup, or on a node that missed a failover or
 recovery. Merge those backups or rejoin those nodes before you resume deletions. Until then, use --hold-deletions: it
@@ -93,8 +93,8 @@ func releaseHeldDeletions(ctx context.Context, c *client.Client, q *ceremony.Rel
 	case kms.CodeOf(err) != kms.CodeNotFound:
 		return answer, err
 	case q.DryRun || !q.Destroy:
-		return nil, errors.New("this node runs an earlier release and cannot say what would be destroyed: " +
-			"ask an upgraded node, or review 'lockstep key list' and add --yes")
+		return nil, errors.New("this node runs an earlier release and cannot list the keys that would be destroyed: " +
+			"specify an upgraded node with --addr, or review 'lockstep key list' and add --yes")
 	}
 	return &ceremony.ReleaseAnswer{Released: true, Keys: []ceremony.HeldKey{}}, c.ReleaseRestored(ctx)
 }
@@ -106,8 +106,9 @@ func (a commands) confirmRelease(answer *ceremony.ReleaseAnswer) error {
 		if err := a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer) }); err != nil {
 			return err
 		}
-		return fmt.Errorf("nothing was released: releasing the hold would destroy the material of %s at once; keep "+
-			"what you need with 'lockstep key cancel-deletion KEY', then add --yes", text.Count(answer.Passed, "key"))
+		return fmt.Errorf("nothing was released: releasing the hold would destroy the material of %s at once; run "+
+			"'lockstep key cancel-deletion KEY' for each key that you need, then add --yes",
+			text.Count(answer.Passed, "key"))
 	}
 	var question strings.Builder
 	printHeldKeys(&question, answer)

@@ -65,7 +65,7 @@ or --init-token).`,
 			if r.EndTokens && g.Collect {
 				a.Say("--end-tokens applies only if the holder of the last share also passes it.")
 			} else if !r.EndTokens && a.CanAsk() {
-				a.Say("Vault tokens revoked since then can become valid again, unless you pass --end-tokens.")
+				a.Say("Vault tokens revoked since the backup can become valid again, unless you pass --end-tokens.")
 			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Drill: r.Drill, InitToken: r.InitToken}
 			if r.KeyShares, err = backupShares(cmd.Context(), g, c, args[1:], q, f, s.Threshold); err != nil {
@@ -111,7 +111,7 @@ func (a commands) sayWhoIsBehind(meta *client.Meta) {
 func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, meta *client.Meta) {
 	state := "nothing was changed: the backup is intact and opens with these shares"
 	if answer.Unreadable > 0 {
-		state = "nothing was changed: these shares open the backup only in part"
+		state = "nothing was changed: these shares decrypt only part of the backup"
 	}
 	if answer.Restored {
 		state = "restored, and every node is sealed"
@@ -133,19 +133,19 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 	}
 	fmt.Fprint(w, "\nNext, unseal with the backup's shares, then resume rotations and deletions:\n"+
 		"  lockstep operator unseal --cluster\n  lockstep operator snapshot release\n"+
-		"To merge a newer state first, release with --hold-deletions.\n")
+		"If you still have newer data to merge, add --hold-deletions to 'release'.\n")
 	if answer.PreviousState == "" {
 		return
 	}
 	fmt.Fprintf(w, "\nThe state before the restore is saved on %s until %s.\n"+
-		"It opens with the key shares that were valid until now. Once unsealed, restore\n"+
-		"it to undo everything, or merge it to get its keys and secrets back:\n"+
+		"Decrypting that file requires the key shares from before the restore. After you\nunseal the cluster, you "+
+		"can restore the file to undo everything, or merge the\nfile to get its keys and secrets back:\n"+
 		"  lockstep operator snapshot merge %s\n",
 		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly),
 		text.ShellWord(answer.PreviousState))
 	if len(answer.Lost) == 0 {
 		fmt.Fprint(w, "\nThis restore lost no keys or secrets. If an earlier restore lost any, they are\nin the "+
-			"state saved before it: see 'lockstep operator destruction status'.\n")
+			"state saved by that restore: see 'lockstep operator destruction status'.\n")
 	}
 }
 
@@ -203,7 +203,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		}
 		warning := "This saves the current state, replaces it, and seals every node.\n"
 		if r.Agreed != "" && r.Agreed != nothing {
-			warning = "The list has changed meanwhile; on a busy cluster use --yes.\n" + warning
+			warning = "The list has changed since you confirmed it. On a busy cluster, use --yes.\n" + warning
 		}
 		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, warning, "restore")
 		if agreed {

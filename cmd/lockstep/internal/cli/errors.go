@@ -53,7 +53,7 @@ func (a *App) explain(err error) error {
 		}
 		if errors.As(e.Err, new(x509.HostnameError)) {
 			return fmt.Errorf("%w: use an address listed in the certificate "+
-				"('lockstep cert renew --host' adds one)", err)
+				"(to add an address, run 'lockstep cert renew --host')", err)
 		}
 		if file := a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""); file != "" &&
 			file == a.fromProfile("LOCKSTEP_CACERT") {

@@ -260,8 +260,8 @@ func (a *App) profileCredentials(p *profile.Profile) (Credentials, error) {
 	addrs := profile.SplitAddrs(variables["LOCKSTEP_ADDR"])
 	switch {
 	case c.SessionToken == "" && (c.AccessKeyID == "" || c.SecretAccessKey == ""):
-		return Credentials{}, fmt.Errorf("%s has neither an access key nor a token; configure a profile's certificate "+
-			"with client_cert and client_key", p.Credentials)
+		return Credentials{}, fmt.Errorf("%s has neither an access key nor a token; to use a certificate instead, "+
+			"set client_cert and client_key in the profile", p.Credentials)
 	case len(addrs) > 0 && !profile.Covers(p.Addrs, addrs) && !profile.Covers(addrs, p.Addrs):
 		return Credentials{}, fmt.Errorf("%s has a LOCKSTEP_ADDR that differs from the profile's, so it may belong to "+
 			"another cluster: specify another file, or correct the addresses", p.Credentials)

@@ -107,7 +107,7 @@ func (a *App) resolve(r *names.Resolver, placeholder, typed string) (string, err
 		return r.Name(strings.ToLower(placeholder), typed)
 	case "ROLE":
 		if !strings.HasPrefix(typed, "arn:") && !a.HasIdentity() {
-			return "", fmt.Errorf("no credentials are set, so name the role by its ARN: "+
+			return "", fmt.Errorf("no credentials are set, so you must specify the role by its ARN: "+
 				"arn:aws:iam::ACCOUNT:role/%s", typed)
 		}
 		return r.Identity("role", typed)
@@ -147,7 +147,8 @@ func SimilarAction(typed string) string {
 func (a *App) ResolvePolicy(r *names.Resolver, typed string) (string, error) {
 	arn, err := r.Policy(typed)
 	if err == nil && builtin.Named(typed) != nil && !strings.Contains(arn, "::"+builtin.Account+":") {
-		a.Remark("Warning: " + typed + " is this account's own policy, and not the built-in one of that name.")
+		a.Remark("Warning: " + typed + " refers to this account's own policy, not to the built-in policy with the " +
+			"same name.")
 	}
 	return arn, err
 }

@@ -18,8 +18,8 @@ func describeAwaited(sites []kms.AwaitedSite) (clauses []string) {
 		switch {
 		case len(s.Unfenced) > 0:
 			clauses = append(clauses, fmt.Sprintf("%s may serve indefinitely, because %s may not know of the "+
-				"failover or recovery. Start or reconnect each node. If its machine is permanently off, remove it "+
-				"with 'lockstep operator remove %s'", who, strings.Join(s.Unfenced, ", "), s.Unfenced[0]))
+				"failover or recovery. Start or reconnect each of these nodes. If a node is permanently off, remove "+
+				"it with 'lockstep operator remove %s'", who, strings.Join(s.Unfenced, ", "), s.Unfenced[0]))
 		case s.ServesUntil != nil:
 			roundedUp := s.ServesUntil.Add(time.Second - 1).UTC().Format(time.RFC3339)
 			clauses = append(clauses, fmt.Sprintf("%s may serve until %s", who, roundedUp))
@@ -34,7 +34,8 @@ func describeAwaited(sites []kms.AwaitedSite) (clauses []string) {
 func (a *App) printLongWait(sites []kms.AwaitedSite) {
 	reason := strings.Join(describeAwaited(sites), "; ")
 	if reason == "" {
-		reason = "nodes that are disconnected or missed a failover may serve for days. Use --wait-timeout to list them"
+		reason = "nodes that are disconnected or missed a failover may serve for days without this change. Use " +
+			"--wait-timeout to list them"
 	}
 	a.Say("Waiting for all nodes: " + reason + ". Interrupting the wait does not undo the change.")
 }

@@ -66,7 +66,7 @@ func (a *App) logInWithTokenFile(ctx context.Context, c *client.Client) (*kms.Se
 		return nil, fmt.Errorf("%s is set: also set %s to a role's name or ARN", tokenFileVariable, roleVariable)
 	case strings.HasPrefix(file, "eyJ") && strings.Count(file, ".") == 2: // An error about the file would print it.
 		return nil, fmt.Errorf("%s contains a token, not a path: write the token to a file, and set the variable to "+
-			"its path", tokenFileVariable)
+			"the file's path", tokenFileVariable)
 	}
 	token, err := a.ReadText(file)
 	if err != nil {
@@ -87,7 +87,8 @@ func (a *App) logInWithTokenFile(ctx context.Context, c *client.Client) (*kms.Se
 }
 
 func loginRemedy(err error, file string) string {
-	const otherAccount = "if the role is in another account, set LOCKSTEP_ACCOUNT or put its ARN in " + roleVariable
+	const otherAccount = "if the role is in another account, set LOCKSTEP_ACCOUNT or put the role's ARN in " +
+		roleVariable
 	switch kms.CodeOf(err) {
 	case kms.CodeInvalidARN:
 		return ": set " + roleVariable + " to the ARN that 'lockstep role get' shows"

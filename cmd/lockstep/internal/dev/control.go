@@ -25,7 +25,8 @@ func controlPath(basePort int) (string, error) {
 		return "", err
 	}
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() || platform.PrivateModes && info.Mode().Perm() != 0o700 {
-		return "", fmt.Errorf("%s must be a folder that you own, with mode 0700; remove it", dir)
+		return "", fmt.Errorf("%s must be a folder that you own, with mode 0700; remove it so that it can be "+
+			"recreated", dir)
 	}
 	return filepath.Join(dir, fmt.Sprintf("%d.sock", basePort)), nil
 }

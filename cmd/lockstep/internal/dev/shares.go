@@ -63,7 +63,7 @@ of 'lockstep operator rekey'.`,
 
 // supersededAdvice tells the user what to do when the stored shares no longer unseal the cluster.
 func (d *cluster) supersededAdvice() string {
-	return "a rekey has replaced the key shares in dev.json. Give a threshold of the new ones: " +
+	return "a rekey has replaced the key shares in dev.json. Submit enough of the new shares to unseal: " +
 		d.userCommandLine("unseal")
 }
 

@@ -57,8 +57,8 @@ func (o *options) resolveLayout(given func(flag string) bool) error {
 	}
 	if given("sites") && o.sites != kept.Sites || given("nodes") && o.nodes != kept.Nodes ||
 		given("replicas") && o.replicas != kept.Replicas {
-		return cli.UsageErrorf("%s has a cluster with --sites %d --nodes %d --replicas %d; leave these flags out, "+
-			"or choose another --data folder", o.dataDir, kept.Sites, kept.Nodes, kept.Replicas)
+		return cli.UsageErrorf("%s has a cluster that was created with --sites %d --nodes %d --replicas %d; omit "+
+			"these flags, or choose another --data folder", o.dataDir, kept.Sites, kept.Nodes, kept.Replicas)
 	}
 	o.sites, o.nodes, o.replicas = kept.Sites, kept.Nodes, kept.Replicas
 	return nil
@@ -150,7 +150,7 @@ const sharesPipe = "echo $SHARES | "
 // wayBack returns the commands that make left-behind nodes members again, without losing what only they have.
 func (d *cluster) wayBack(nodes []int) string {
 	site, self := d.siteOf(nodes[0]), selfCommand(d.executable)
-	return fmt.Sprintf(`A failover left %[1]s behind. %[2]s nothing.
+	return fmt.Sprintf(`A failover left %[1]s behind. %[2]s no requests.
 To fail back:
 
   %[3]s%[4]s operator site rejoin %[5]s --yes
@@ -200,7 +200,7 @@ Look at the sites, and encrypt something:
 `, self)
 	if d.opts.sites > 2 {
 		fmt.Fprintf(out, `
-Stop the leader's site. With a majority, the others continue automatically:
+Stop the leader's site. If the other sites have a quorum, they keep working:
 
   %[2]s
   %[1]s key create --alias alias/second

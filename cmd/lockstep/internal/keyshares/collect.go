@@ -40,8 +40,8 @@ func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
 	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit only your own key share; the operation runs when "+
 		"enough holders have submitted their shares")
-	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the operation that --collect would approve, without "+
-		"approving it; you must still enter your key share")
+	cmd.Flags().BoolVar(&g.preview, "preview", false, "dry run of --collect: enter your key share to see the "+
+		"operation's details; the share is not counted")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -158,7 +158,7 @@ func (g *Collector) printProgress(w io.Writer, answer *ceremony.CollectAnswer) {
 		cli.Row(w, "WARNING", cli.Advice(w, answer.Warning))
 	}
 	if g.preview {
-		fmt.Fprint(w, "\nThis is a preview: it did not count your share.\n")
+		fmt.Fprint(w, "\nThis preview did not count your share toward the threshold.\n")
 	} else {
 		fmt.Fprint(w, "\nYour share counts. Each other holder must run the same command.\n")
 	}

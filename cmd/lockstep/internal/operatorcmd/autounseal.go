@@ -46,7 +46,7 @@ func printAutoUnseal(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 	for _, k := range s.Keys {
 		unseals := "yes"
 		if k.Void {
-			unseals = "no: the state was restored since; add it again"
+			unseals = "no: a backup was restored; add the key again"
 		}
 		cli.Row(w, k.Name, k.CreatedAt, unseals)
 	}

@@ -138,7 +138,9 @@ func describeRemainingCopies(k ceremony.DeletedKey, unknown int) string {
 // the key's material. It ends with advice on removing the material from those places.
 func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies) {
 	keyring := map[ceremony.KeyringState]string{
-		ceremony.KeyringPresent: "has the keys that sealed it", ceremony.KeyringReplaced: "loses the keys that sealed it", ceremony.KeyringGone: "has lost the keys that sealed it",
+		ceremony.KeyringPresent:  "still has the keys that encrypted this key",
+		ceremony.KeyringReplaced: "drops the keys that encrypted this key",
+		ceremony.KeyringGone:     "has dropped the keys that encrypted this key",
 	}[k.Keyring]
 	if k.KeyringUntil != nil {
 		keyring += " on " + k.KeyringUntil.Format(time.DateOnly)
@@ -199,14 +201,16 @@ var DestructionAdvice = []struct{ What, Advice string }{
 	{string(ceremony.CopyLog), `New writes displace old log entries. To speed this up, lower raft.trailing_logs
 and raft.snapshot_threshold, for example to 1000. Then restart the nodes one at
 a time, and unseal each before you stop the next.`},
-	{string(ceremony.CopySnapshots), `Snapshots are removed once two newer ones exist: raft.snapshot_threshold.`},
+	{string(ceremony.CopySnapshots), `Snapshots are removed once two newer ones exist. To take snapshots more often,
+lower raft.snapshot_threshold.`},
 	{"retain", `Backups are removed after backup.retain, once a newer one exists.`},
 	{string(ceremony.CopyBackups), `These backups are not removed automatically. Before you remove them, verify a
 backup from after the deletion: 'lockstep operator snapshot verify FILE'.`},
 	{string(ceremony.CopyPreviousState), `A state saved before a restore is removed after 30 days. It may be the
-last copy of other keys: 'lockstep operator snapshot merge FILE --dry-run'.`},
-	{string(ceremony.CopyFormerState), `A former state is removed 30 days after it was merged:
-'lockstep operator site rejoin SITE'.`},
+last copy of other keys. To check, run
+'lockstep operator snapshot merge FILE --dry-run'.`},
+	{string(ceremony.CopyFormerState), `A former state (a node's data from before it rejoined) is removed 30 days after
+it is merged. To merge it, run 'lockstep operator site rejoin SITE'.`},
 	{string(ceremony.KeyringPresent), `'lockstep operator rekey' replaces the keyring's keys. A week later, data that
 the old keys encrypted can be decrypted only with an older copy of the keyring.`},
 	{string(ceremony.KeyringGone), `Older logs, snapshots and backups still contain the old keyring keys.`},

@@ -56,7 +56,7 @@ func (a commands) siteFailover(help string) *cobra.Command {
 		Example: "  lockstep operator site failover b --drill\n  lockstep operator site failover b",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.site = args[0]; cli.HasShare(f.site) {
-				return cli.UsageErrorf("SITE must come before the shares: name the site that takes over")
+				return cli.UsageErrorf("SITE must come before the shares: specify the site to fail over to")
 			}
 			return f.run(cmd.Context(), args[1:])
 		},
@@ -160,9 +160,8 @@ func (f *failoverCommand) leaderInSight(ctx context.Context, plan *ceremony.Fail
 		for _, n := range nodes {
 			// Nodes that were started empty may have formed a cluster without keys, which is no rival.
 			if n.LeaderName != "" && n.Initialized {
-				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so the other nodes are up. If %s is "+
-					"only cut off from those nodes, wait for the network to recover, or stop the other nodes "+
-					"first",
+				return fmt.Sprintf("this machine can reach %s, whose leader is %s, so the other nodes are up. If %s "+
+					"is only cut off from those nodes, wait for the network to recover, or stop the other nodes first",
 					n.Name, n.LeaderName, sitename.Or(f.site, plan.From))
 			}
 			mayElect = mayElect || slices.Contains(plan.LeftBehind, n.Name)
@@ -268,7 +267,7 @@ func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
 	} else {
 		fmt.Fprintf(w, "Site %s has taken over.\n\n", a.Site)
 		next = append(next, "if acknowledge_sites is 2 and only this site is left, new keys and secrets are refused "+
-			"until 'lockstep setting put acknowledge_sites 1'")
+			"until you run 'lockstep setting put acknowledge_sites 1'")
 	}
 	printFailover(w, a)
 	if len(a.LeftBehind) > 0 {

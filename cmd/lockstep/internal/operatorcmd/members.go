@@ -152,8 +152,8 @@ func demoteMember(c *client.Client, ctx context.Context, r *kms.MemberRequest, o
 			return nil
 		}
 		if !transport.Pause(patience, formationPollInterval) {
-			return fmt.Errorf("the demotion is recorded, but %s keeps its vote until the other voters have a "+
-				"majority: leave it running, restore the other voters, and try again", r.Name)
+			return fmt.Errorf("the demotion is recorded, but %s keeps its vote until a majority of the other voters "+
+				"is available: leave it running, bring the other voters back, and try again", r.Name)
 		}
 	}
 }
@@ -189,7 +189,7 @@ command for a node that only lost its disk: start that node with an empty data d
 		Example: "  lockstep operator replace node-2 node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] == args[1] {
-				return cli.UsageErrorf("OLD and NEW are the same name")
+				return cli.UsageErrorf("OLD and NEW must be different nodes")
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), within)
 			defer cancel()
@@ -229,12 +229,13 @@ func (a commands) replaceMember(ctx context.Context, old, next string) error {
 	replica := hasMember(answer, old, func(m kms.Member) bool { return (m.Replica || m.Standby) && !m.Voter })
 	for !hasMember(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Standby && !m.Replica }) {
-			return fmt.Errorf("node %s is a standby, so %s was not removed. To give %[1]s a vote, run 'lockstep "+
-				"operator promote %[1]s', then try again", next, old)
+			return fmt.Errorf("node %s is a standby (a non-voter), so %s was not removed. To give %[1]s a vote, run "+
+				"'lockstep operator promote %[1]s', then try again", next, old)
 		}
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica && m.Site != "" }) {
-			return fmt.Errorf("node %s is a replica, so %s was not removed. If both nodes are at the same site, run "+
-				"'lockstep operator demote %[2]s' and 'lockstep operator site switchover SITE', then try again",
+			return fmt.Errorf("node %s is a replica and cannot replace a voter, so %s was not removed. If both "+
+				"nodes are at the same site, run 'lockstep operator demote %[2]s' and 'lockstep operator site "+
+				"switchover SITE', then try again",
 				next, old)
 		}
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica }) {
@@ -310,8 +311,8 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		}
 		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy }
 		if verb == "remove" && hasMember(answer, without, mayBeCutOff) {
-			said += "Do not remove a node that is only cut off: it keeps serving, and after a\nfailover to it, two " +
-				"clusters remain.\n"
+			said += "Do not remove a node that is only cut off from the network. It keeps serving,\nand a failover " +
+				"to that node would leave you with two separate clusters.\n"
 		}
 		return said
 	}

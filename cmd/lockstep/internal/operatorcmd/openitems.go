@@ -71,7 +71,7 @@ func (a commands) openItemClose(verb, short string, method closeMethod, help str
 		Example: fmt.Sprintf("  %[1]s 5d41402abc4b2a76\n  %[1]s --all", "lockstep operator open-item "+verb),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if all == (len(ids) > 0) {
-				return cli.UsageErrorf("give either --all or IDs from 'lockstep operator open-item list'")
+				return cli.UsageErrorf("specify either --all or IDs from 'lockstep operator open-item list'")
 			}
 			c, err := a.Connect()
 			skipped := 0

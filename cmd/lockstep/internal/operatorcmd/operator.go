@@ -104,7 +104,7 @@ func (a commands) operatorSeal() *cobra.Command {
 		Example: "  lockstep operator seal --addr https://node2:8200\n  lockstep operator seal --cluster",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("site") {
-				return cli.UsageErrorf("--site cannot select the nodes to seal: name one node at a time with --addr")
+				return cli.UsageErrorf("--site cannot select the nodes to seal: specify one node at a time with --addr")
 			}
 			c, err := a.Connect()
 			if err != nil {
@@ -160,7 +160,7 @@ func (a commands) operatorStatus() *cobra.Command {
 
 func (a commands) operatorCancelCollect() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cancel-collect COLLECTION_ID", Short: "Discard the shares collected for a ceremony",
+		Use: "cancel-collect COLLECTION_ID", Short: "Discard the key shares submitted with --collect",
 		Args: cli.Exactly("COLLECTION_ID"),
 		Long: `Discards the key shares submitted so far to a command that was run with --collect, such as
 'lockstep operator rekey'. That command prints the collection ID whenever a holder submits a share or passes

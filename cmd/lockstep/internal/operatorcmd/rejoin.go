@@ -141,8 +141,8 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 	for _, m := range answer.Merges {
 		fmt.Fprintf(w, "The state left behind%s is from %s.\n", sitename.At(answer.Site), m.At.Format(time.RFC3339))
 		if len(m.Added)+len(m.Repeated) == 0 {
-			fmt.Fprint(w, "Nothing is added or repeated now. To list what earlier runs repeated:\n  lockstep audit "+
-				"search --event RepeatRevocation -o json\n")
+			fmt.Fprint(w, "Nothing is added or revoked in this run. To list revocations from earlier runs:\n  "+
+				"lockstep audit search --event RepeatRevocation -o json\n")
 		}
 		if m.Unreadable > 0 {
 			fmt.Fprintf(w, "%s of that state cannot be opened.\n", text.Count(m.Unreadable, "record"))

@@ -224,8 +224,9 @@ from those nodes. Then destroy the old shares.`,
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
 				}
 				for _, site := range answer.Unmerged {
-					fmt.Fprintf(w, "\nKeep the old shares: %s is not merged yet, and only they open it.\n"+
-						"  %s\n", cli.Cell(sitename.Or(site, "a former state")), cli.Cell(sitename.Rejoin(site)))
+					fmt.Fprintf(w, "\nKeep the old shares: %s is not merged yet.\nOnly the old shares can decrypt "+
+						"that data.\n  %s\n", cli.Cell(sitename.Or(site, "data from before a rejoin")),
+						cli.Cell(sitename.Rejoin(site)))
 				}
 				if len(answer.AutoUnsealEnded) > 0 {
 					fmt.Fprint(w, "\nAuto-unseal is now off. To enable it with the new shares, run "+

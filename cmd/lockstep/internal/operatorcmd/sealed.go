@@ -14,7 +14,7 @@ import (
 
 // This file finds the sealed nodes among the addresses, so that a command about one node reaches the right one.
 
-const slowUnseal = "Waiting for the node. After the last share it decrypts every record."
+const slowUnseal = "Waiting for the node. It decrypts every record after it receives the last share."
 
 // sealSurvey is what the addresses say of themselves.
 type sealSurvey struct {

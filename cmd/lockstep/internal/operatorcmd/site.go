@@ -47,7 +47,8 @@ Set the bound before an outage. A site that is already disconnected keeps its pr
 		func(args []string) error {
 			r.Site, r.Bound = args[0], args[1]
 			if _, err := kms.ParseSiteBound(r.Bound); err != nil {
-				return cli.UsageErrorf("DURATION must be from 1s to 7d, such as 90m or 3d, or default; not %q", r.Bound)
+				return cli.UsageErrorf("DURATION must be from 1s to 7d (such as 90m or 3d) or the word 'default', "+
+					"not %q", r.Bound)
 			}
 			return nil
 		},

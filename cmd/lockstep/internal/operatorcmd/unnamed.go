@@ -45,8 +45,8 @@ func forUnnamedSite(cmd *cobra.Command, short string) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 && !cli.HasShare(args[0]) && transport.ValidName(args[0]) {
-			return cli.UsageErrorf("the arguments must be key shares; 'lockstep operator site' has the " +
-				"commands for sites")
+			return cli.UsageErrorf("the arguments must be key shares; to specify a site, use the commands under " +
+				"'lockstep operator site'")
 		}
 		return run(cmd, append([]string{sitename.None}, args...))
 	}

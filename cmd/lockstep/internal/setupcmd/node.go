@@ -52,19 +52,19 @@ func parseNode(arg string) (node, error) {
 	addr, site, hasSite := strings.Cut(addr, "@")
 	switch {
 	case !ok || addr == "":
-		return node{}, errors.New("write NAME=HOST, such as kms1=kms1.example.com")
+		return node{}, errors.New("specify each node as NAME=HOST, such as kms1=kms1.example.com")
 	case !transport.ValidName(name):
-		return node{}, errors.New("a name must have 1 to 63 lowercase letters, digits, hyphens or dots, and must " +
-			"begin and end with a letter or digit")
+		return node{}, errors.New("a node name must have 1 to 63 lowercase letters, digits, hyphens or dots, and " +
+			"must begin and end with a letter or digit")
 	case hasSite && strings.Contains(site, "."): // This is more likely USER@HOST, as for ssh.
-		return node{}, errors.New("write HOST without a user name; in HOST@SITE, SITE cannot contain a dot")
+		return node{}, errors.New("specify HOST without a user name; in HOST@SITE, SITE cannot contain a dot")
 	case hasSite && !transport.ValidName(site):
-		return node{}, errors.New("a site must have 1 to 63 lowercase letters, digits or hyphens, and must begin and " +
-			"end with a letter or digit")
+		return node{}, errors.New("a site name must have 1 to 63 lowercase letters, digits or hyphens, and must " +
+			"begin and end with a letter or digit")
 	case name == operatorFolder:
 		return node{}, errors.New("this node name is reserved for the operator's folder; choose another")
 	case strings.Contains(addr, "/"):
-		return node{}, errors.New("write HOST or HOST:PORT, not a URL or a network")
+		return node{}, errors.New("specify HOST or HOST:PORT, not a URL or a network")
 	}
 	n := node{name: name, host: addr, port: defaultPort, site: site}
 	if host, port, err := net.SplitHostPort(addr); err == nil {
@@ -147,12 +147,13 @@ func checkTogether(nodes []node) error {
 	for i, n := range nodes {
 		for _, other := range nodes[:i] {
 			if n.isLoopback() != other.isLoopback() {
-				return fmt.Errorf("%s and %s cannot reach each other, because only one is on loopback", other, n)
+				return fmt.Errorf("%s and %s cannot reach each other, because only one of them has a loopback "+
+					"address", other, n)
 			}
 			sameHost := n.sameHost(other)
 			if gap := max(n.port-other.port, other.port-n.port); sameHost && (gap == 0 || gap == peerOffset) {
-				return fmt.Errorf("%s and %s need the same port: correct the host, or on one machine write "+
-					"HOST:8200, HOST:8201 and so on", other, n)
+				return fmt.Errorf("%s and %s need the same port on the same host: correct the host, or specify "+
+					"different ports (HOST:8200, HOST:8201 and so on)", other, n)
 			}
 		}
 	}

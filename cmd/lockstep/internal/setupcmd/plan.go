@@ -90,8 +90,8 @@ func (p *plan) found() (err error) {
 	entries, _ := os.ReadDir(p.dir) // The folder need not exist.
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), ".") && exists(p.path(e.Name(), peerCertFile)) {
-			return fmt.Errorf("%s is a node's folder, but %s is missing: restore it, or choose another --out for a "+
-				"new cluster", p.path(e.Name()), p.path(operatorFolder))
+			return fmt.Errorf("%s is a node's folder, but %s is missing: restore the missing folder, or choose "+
+				"another --out for a new cluster", p.path(e.Name()), p.path(operatorFolder))
 		}
 	}
 	p.founders, p.all = p.asked, slices.Clone(p.asked)
@@ -108,7 +108,8 @@ func (p *plan) found() (err error) {
 func (p *plan) resume() (err error) {
 	operator := p.path(operatorFolder)
 	if !exists(filepath.Join(operator, foundersFile)) {
-		return fmt.Errorf("%s exists and has no %s, so 'lockstep setup' did not write it: choose another --out",
+		return fmt.Errorf("%s exists but has no %s, so 'lockstep setup' did not create that folder: choose another "+
+			"--out",
 			operator, foundersFile)
 	}
 	if p.founders, err = readNodes(filepath.Join(operator, foundersFile)); err != nil {
@@ -182,8 +183,8 @@ func (p *plan) addHosts(hosts []string) error {
 		for _, n := range p.asked {
 			file := p.path(n.name, apiCertFile)
 			if exists(file) && !isValidFor(file, p.path(n.name, apiKeyFile), host) {
-				return fmt.Errorf("certificate %s lacks a host name and is not overwritten; add the name with "+
-					"'lockstep cert renew %s --host %s --ca %s'",
+				return fmt.Errorf("certificate %s lacks a host name given with --host, and setup never overwrites "+
+					"files; add the name with 'lockstep cert renew %s --host %s --ca %s'",
 					file, text.ShellWord(file), host, text.ShellWord(p.path(operatorFolder)))
 			}
 		}
@@ -222,10 +223,10 @@ func isValidFor(certFile, keyFile, host string) bool {
 func (p *plan) loadCA() (err error) {
 	operator := p.path(operatorFolder)
 	if p.ca, err = transport.LoadCA(operator); err != nil {
-		return fmt.Errorf("a node's certificates need the CA and its key: %w", err)
+		return fmt.Errorf("cannot issue node certificates without the CA and its key: %w", err)
 	}
 	if time.Now().After(p.ca.Cert.NotAfter) {
-		return fmt.Errorf("the CA has expired: 'lockstep cert renew %s --ca %s' renews it",
+		return fmt.Errorf("the CA has expired: renew it with 'lockstep cert renew %s --ca %s'",
 			text.ShellWord(filepath.Join(operator, transport.CACertFile)), text.ShellWord(operator))
 	}
 	return nil
@@ -238,7 +239,7 @@ func readNodes(file string) ([]node, error) {
 	}
 	nodes, err := parseNodes(lines)
 	if err == nil && len(nodes) == 0 {
-		err = errors.New("it lists no nodes")
+		err = errors.New("the file lists no nodes")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)

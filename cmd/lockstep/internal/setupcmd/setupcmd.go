@@ -39,12 +39,12 @@ nodes. The command contacts no machine, and prints the next steps.
 
 HOST is the DNS name or IP address under which clients and the other nodes reach
 the node. By default, the node listens on port 8200 for API clients, 8300 for
-other nodes, 8400 for Vault clients, and 5696 for KMIP clients. If you write
+other nodes, 8400 for Vault clients, and 5696 for KMIP clients. If you specify
 HOST:PORT or [IPV6]:PORT, these four ports are PORT, PORT+100, PORT+200 and
 PORT+300 instead. Nodes that share a machine keep their data in their own
 folders.
 
-To assign a node to a site, such as a data center, write NAME=HOST@SITE. If the
+To assign a node to a site, such as a data center, use NAME=HOST@SITE. If the
 cluster begins with three sites or more, every node votes. Otherwise the nodes
 at the first node's site vote, and the other nodes are non-voting replicas.
 
@@ -56,7 +56,7 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		if dir == "" {
-			return cli.UsageErrorf("--out is required: it names the folder to write to")
+			return cli.UsageErrorf("--out is required: specify the folder to write to")
 		}
 		if err := app.CheckOutput(); err != nil {
 			return err

@@ -19,7 +19,7 @@ func (p *plan) checkSites() error {
 	}
 	for _, n := range added {
 		if !n.hasSite() && slices.ContainsFunc(p.all, node.hasSite) {
-			return cli.UsageErrorf("other nodes have a site, so %s needs one: write %s@SITE", n.name, n)
+			return cli.UsageErrorf("other nodes have a site, so %s needs a site too: specify %s@SITE", n.name, n)
 		}
 	}
 	return nil

@@ -17,10 +17,10 @@ func TestSites(t *testing.T) {
 		"x=h1@a y=h2@b z=h3@c":        "[site: a][site: b][site: c]",
 		"x=h1@a y=h2@b;z=h3@b w=h4@a": "[site: b replica][site: a]",
 		"x=h1;y=h2@b":                 "[site: b replica]",
-		"x=h1@a y=h2":                 "y needs one",
-		"x=h1@a;y=h2":                 "y needs one",
+		"x=h1@a y=h2":                 "y needs a site",
+		"x=h1@a;y=h2":                 "y needs a site",
 		"x=h1@a;x=h1@b":               "already has node x=h1:8200@a",
-		"x=h1@":                       "a site must have 1 to 63",
+		"x=h1@":                       "a site name must have 1 to 63",
 		"x=root@kms1.example.com":     "without a user",
 	} {
 		dir, got := t.TempDir(), ""

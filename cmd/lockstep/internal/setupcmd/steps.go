@@ -61,9 +61,9 @@ Unset those two variables before you work with another cluster.
 		noun = "voter"
 	}
 	if n < 3 {
-		fmt.Fprintf(&b, "\nA cluster of %s survives no failure. Use three or five.\n", text.Count(n, noun))
+		fmt.Fprintf(&b, "\nA cluster of %s cannot survive a node failure. Use three or five.\n", text.Count(n, noun))
 	} else if n%2 == 0 {
-		fmt.Fprintf(&b, "\n%s survive no more failures than %d.\n", text.Count(n, noun), n-1)
+		fmt.Fprintf(&b, "\n%s tolerate only as many failures as %d would.\n", text.Count(n, noun), n-1)
 	}
 	for _, name := range []string{"LOCKSTEP_ADDR", "LOCKSTEP_CACERT"} {
 		if app.Env(name) != "" {

@@ -70,7 +70,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if l := r.Level; l == nil {
 		r.Skip("the upgrade level", "no node reports it")
 	} else if l.Held && l.Next != 0 {
-		r.Warn("level", "level %d is held: its features are unavailable", l.Next)
+		r.Warn("level", "the upgrade to level %d is on hold, so its features are unavailable", l.Next)
 	}
 	d.Hidden = append([]string{}, r.Unchecked...)
 	if d.setFindings(r.Findings); len(d.Reminders) > 0 && blocked == nil {

@@ -23,7 +23,7 @@ var checks = []struct {
 	optional     bool // --production passes without it. New checks set this, so that existing scripts keep passing.
 }{
 	{name: "votes, and how many nodes may fail", run: judgeMembers},
-	{name: "members that --addr does not name", run: judgeUnasked, needsMembers: true, optional: true},
+	{name: "members that are missing from --addr", run: judgeUnasked, needsMembers: true, optional: true},
 	{name: "auto-unseal keys that were left behind", run: judgeUnsealKeys, needsMembers: true},
 	{name: "whether the audit files can be read", run: judgeTrails, needsMembers: true},
 	{name: "unfinished rekeys", run: plain(judgeRekey), optional: true},
@@ -93,7 +93,8 @@ func judgeUnasked(_ context.Context, d *doctor) error {
 		names = append(names, m.Name)
 	}
 	if len(names) > 0 {
-		return errors.New("add " + strings.Join(names, ", ") + " to check their disks, memory and certificates")
+		return errors.New("add " + strings.Join(names, ", ") + " to --addr to check their disks, memory and " +
+			"certificates")
 	}
 	return nil
 }
@@ -133,7 +134,7 @@ func judgeApprovals(ctx context.Context, d *doctor) error {
 	if !list.Enabled {
 		d.Recommended = append(d.Recommended, kms.Finding{Check: "approvals_off",
 			Text:   "approvals are off, so one stolen credential can destroy keys and secrets",
-			Advice: "require two people for that: see 'lockstep approval enable --help'"})
+			Advice: "require two-person approval: see 'lockstep approval enable --help'"})
 		return nil
 	}
 	s, err := d.client.GetClusterStatus(ctx)

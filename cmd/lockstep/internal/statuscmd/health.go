@@ -34,7 +34,7 @@ func CheckAll(ctx context.Context, a *cli.App) error {
 	err = a.Print(result, func(w io.Writer) {
 		PrintNodes(w, nodes)
 		if len(reasons) == 0 {
-			fmt.Fprintln(w, "Every member serves and every voter votes, so one node may be stopped.")
+			fmt.Fprintln(w, "All members are serving and all voters are voting, so one node may be stopped.")
 		}
 	})
 	if err == nil && len(reasons) > 0 {
@@ -78,9 +78,9 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		count = max(count, h.Members)
 		voters = max(voters, h.Voters)
 		if !h.CanServeCrypto || !h.CanWrite {
-			add("%s does not serve (%s)", h.Name, cmp.Or(h.Reason, "no leader"))
+			add("%s is not fully available (%s)", h.Name, cmp.Or(h.Reason, "no leader"))
 		} else if h.Members == 0 && members == nil {
-			add("%s runs an older release, so this needs the permission lockstep:ReadMembers", h.Name)
+			add("%s runs an older release, so this check needs the permission lockstep:ReadMembers", h.Name)
 		}
 	}
 	voting := 0
@@ -103,7 +103,7 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		add("only %d of %d members answer; if other nodes are running, give their addresses too",
 			len(heard), count)
 	case voting < voters:
-		add("only %d of %d voters vote", voting, voters)
+		add("only %d of %d voters are voting", voting, voters)
 	case voters < 3:
 		add("with fewer than three voters, writes fail while any voter is down")
 	}

@@ -21,8 +21,9 @@ func TestReasonsToWait(t *testing.T) {
 		{3, func(c *status.Node) { c.Health = nil }, "2 of 3 members", "c does not answer"},
 		{3, func(c *status.Node) { c.Health.Name = "a" }, "2 of 3 members", "c does not answer"},
 		{3, func(c *status.Node) { c.LeftBehind = true }, "2 of 3 members", "c does not answer"},
-		{3, func(c *status.Node) { c.Health.CanServeCrypto = false }, "c does not serve", "c does not serve"},
-		{3, func(c *status.Node) { c.Health.CanWrite = false }, "c does not serve", "c does not serve"},
+		{3, func(c *status.Node) { c.Health.CanServeCrypto = false },
+			"c is not fully available", "c is not fully available"},
+		{3, func(c *status.Node) { c.Health.CanWrite = false }, "c is not fully available", "c is not fully available"},
 		{3, func(c *status.Node) { c.Health.Votes = false }, "2 of 3 voters", "2 of 3 voters"},
 		{3, older, "older release", ""},
 	} {

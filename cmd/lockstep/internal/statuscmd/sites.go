@@ -132,11 +132,11 @@ func (c *commands) addSites(ctx context.Context, r *status.Report) (hidden strin
 	case !r.ListsSites():
 		return ""
 	case !c.HasIdentity():
-		return what + "that needs an identity"
+		return what + "this check requires credentials"
 	case !slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool {
 		return n.Health != nil && !n.LeftBehind && n.Health.CanServeCrypto
 	}):
-		return what + "no node serves"
+		return what + "no node is serving requests"
 	}
 	if err := fetchSites(ctx, c.App, r); err != nil {
 		return what + cli.OneLine(err)

@@ -60,7 +60,7 @@ unseal progress, use 'lockstep operator status'.`,
 	return c.addFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "ListSites"))
 }
 
-const membersUnknownNote = `Only these addresses were asked, so other members may be down. Name every node
+const membersUnknownNote = `Only these addresses were asked, so other members may be down. List every node
 in --addr, or use an identity that may run 'lockstep operator members'.
 `
 
