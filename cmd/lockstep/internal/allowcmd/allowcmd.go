@@ -26,9 +26,9 @@ keep their access.`
 // Key returns the command that allows the use of a key.
 func Key(a *cli.App) *cobra.Command {
 	return build(a, allow.Key, &cobra.Command{Use: "allow KEY", Short: "Let a user, group or role use a key",
-		Long: `Lets an identity describe a key and use it for cryptographic operations, through
-an inline policy. If you name the key by an alias and later point the alias to
-another key, the permission still applies to the original key. Existing
+		Long: `Adds an inline policy that lets an identity describe a key and use it for
+cryptographic operations. If you specify the key by an alias and later point the
+alias to another key, the permission still applies to the original key. Existing
 permissions are kept. Use --to to add only some of these operations:
 
 - encrypt, which includes data keys, and decrypt
@@ -50,7 +50,7 @@ func NotKey(a *cli.App) *cobra.Command {
 func Secrets(a *cli.App) *cobra.Command {
 	return build(a, allow.Secrets, &cobra.Command{Use: "allow NAME",
 		Short: "Let a user, group or role read a secret or folder",
-		Long: `Lets an identity read a secret, in every region, through an inline policy. If
+		Long: `Adds an inline policy that lets an identity read a secret in every region. If
 NAME ends with a slash, the identity can read and list all secrets below that
 folder. The identity can also use the keys that encrypt these secrets, but only
 to access these secrets. With --to write, the identity can add versions, but not
@@ -76,14 +76,14 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 	cmd.Flags().StringSliceVar(&c.Rights, "to", nil, "comma-separated `permissions` to add or remove")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 {
-			return errors.New("too many arguments: name the identity with --user, --group or --role")
+			return errors.New("too many arguments: specify the identity with --user, --group or --role")
 		}
 		return cli.Exactly(strings.Fields(cmd.Use)[1])(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		who := slices.Concat(*users, *groups, *roles)
 		if len(who) != 1 {
-			return cli.UsageErrorf("name one identity, with --user NAME, --group NAME or --role NAME")
+			return cli.UsageErrorf("specify exactly one identity, with --user NAME, --group NAME or --role NAME")
 		}
 		c.Name = who[0]
 		if c.Noun = "user"; len(*roles) > 0 {
@@ -105,9 +105,9 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 			return err
 		}
 		if !result.Changed && cmd.Flag("wait").Value.String() == "all" {
-			return errors.New("there was nothing to remove, so the command did not wait for any node. An earlier " +
-				"change applies everywhere after the time set by revocation_bound has passed, as well as each site's " +
-				"lease duration. " + result.Warning)
+			return errors.New("there was nothing to remove, so the command did not wait for any node. If the " +
+				"permission was removed earlier, that change applies on every node once both revocation_bound and " +
+				"each site's lease duration have elapsed. " + result.Warning)
 		}
 		if !a.WantsJSON() {
 			for _, warning := range result.Warnings {

@@ -113,10 +113,11 @@ func (a commands) readCiphertext(args []string, i int, file, name string) ([]byt
 	}
 	b, err := a.ReadInput(file)
 	if bytes.HasPrefix(b, []byte("age-encryption.org/")) || bytes.HasPrefix(b, []byte(armor.Header)) {
-		return nil, errors.New("the input is an age file: 'lockstep file decrypt' opens it")
+		return nil, errors.New("the input is an age file: decrypt it with 'lockstep file decrypt'")
 	}
 	if errors.Is(err, cli.ErrInputTooLarge) {
-		return nil, errors.New("the input is too large for a ciphertext: 'lockstep file decrypt' opens encrypted files")
+		return nil, errors.New("the input is too large for a ciphertext: if it is an encrypted file, use 'lockstep " +
+			"file decrypt'")
 	} else if err != nil {
 		return nil, err
 	}

@@ -66,8 +66,8 @@ func (a commands) withMessage(ctx context.Context, file string, small *kms.Sensi
 
 // errUseDigest is the error for an algorithm for which a digest is a different message.
 func errUseDigest(algorithm, flags string) error {
-	return fmt.Errorf("%s is limited to messages of %d bytes: pipe 'openssl dgst -sha512 -binary FILE' into this "+
-		"command%s, without --in. The signer and the verifier must then use that digest as the message",
+	return fmt.Errorf("%s is limited to messages of %d bytes: for a larger file, pipe 'openssl dgst -sha512 -binary "+
+		"FILE' into this command%s, without --in. The signer and the verifier must then use that digest as the message",
 		algorithm, maxMessageBytes, flags)
 }
 
@@ -147,7 +147,8 @@ func verifyLarge(message io.Reader) cli.Method[kms.VerifyRequest, kms.VerifyAnsw
 			return c.Verify(ctx, r, opts...)
 		}
 		if r.DryRun {
-			return nil, cli.UsageErrorf("a large ML-DSA message is verified locally: omit --dry-run")
+			return nil, cli.UsageErrorf("a large ML-DSA message is verified locally, where a dry run is not " +
+				"possible: omit --dry-run")
 		}
 		public, arn, err := mldsaPublicKey(ctx, c, r.KeyID, r.GrantTokens)
 		if err != nil {

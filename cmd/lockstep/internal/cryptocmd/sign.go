@@ -84,7 +84,7 @@ func (a commands) signMessage(ctx context.Context, r *kms.SignRequest, large io.
 		switch {
 		case err != nil:
 		case hashedFor != "" && hashedFor != answer.KeyID:
-			err = fmt.Errorf("%s was moved to another key during signing: run the command again", r.KeyID)
+			err = fmt.Errorf("the alias %s was moved to another key during signing: run the command again", r.KeyID)
 		case toFile && raw:
 			err = outfile.Replace(out, answer.Signature, 0o644)
 		case toFile:

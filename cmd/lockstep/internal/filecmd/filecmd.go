@@ -47,7 +47,7 @@ func (a commands) newJob(cmd *cobra.Command, contextHelp string, args ...string)
 	cmd.Args = func(cmd *cobra.Command, given []string) error {
 		err := cli.Exactly(args...)(cmd, given)
 		if len(given) > len(args) {
-			return fmt.Errorf("%w; name files with --in and --out", err)
+			return fmt.Errorf("%w; specify files with --in and --out", err)
 		}
 		return err
 	}

@@ -53,7 +53,7 @@ func (j *job) run(ctx context.Context) error {
 		defer f.Close()
 		in = f
 	} else if j.in == "" && isTerminal(in) {
-		return cli.UsageErrorf("there is no input: name a file with --in, or use a pipe")
+		return cli.UsageErrorf("there is no input: specify a file with --in, or use a pipe")
 	}
 	info := statOf(in)
 	if info != nil && info.IsDir() {
@@ -87,10 +87,10 @@ func (j *job) run(ctx context.Context) error {
 
 func (j *job) checkFlags() (err error) {
 	if err := j.app.CheckOutput(); err != nil {
-		return fmt.Errorf("%w; --out names the file to write", err)
+		return fmt.Errorf("%w; to specify the output file, use --out", err)
 	}
 	if j.app.WantsJSON() && isStandard(j.out) {
-		return cli.UsageErrorf("-o json describes the file that was written, so it needs --out")
+		return cli.UsageErrorf("-o json needs --out, because the JSON is a report about the output file")
 	}
 	if j.key.context, err = cli.ParseContext(j.pairs); err != nil {
 		return err

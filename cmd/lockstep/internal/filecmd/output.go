@@ -36,7 +36,7 @@ func openOutput(name string, stdout io.Writer, input fs.FileInfo) (output, error
 	}
 	switch {
 	case info != nil && info.Mode().IsRegular() && os.SameFile(info, input):
-		return nil, cli.UsageErrorf("the input and the output are the same file: write to another one")
+		return nil, cli.UsageErrorf("the input and the output are the same file: choose a different output file")
 	case standard:
 		return stream{stdout, nil}, nil
 	case info != nil && info.IsDir() || os.IsPathSeparator(name[len(name)-1]):

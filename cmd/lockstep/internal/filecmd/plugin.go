@@ -54,7 +54,8 @@ func RunPlugin(ctx context.Context, app *cli.App, args []string) int {
 		return pluginKey{&clusterKey{ctx: ctx, app: app}}, nil
 	})
 	p.HandleIdentityAsRecipient(func([]byte) (age.Recipient, error) {
-		return nil, errors.New(`the identity names no key: encrypt with -r "$(lockstep file recipient KEY)"`)
+		return nil, errors.New(`a Lockstep age identity can only decrypt, because it specifies no key: ` +
+			`encrypt with -r "$(lockstep file recipient KEY)"`)
 	})
 	switch strings.Join(args, "=") {
 	case "--age-plugin=recipient-v1":
@@ -89,7 +90,7 @@ func (k pluginKey) withAdvice(err error) error {
 	case err == nil || errors.Is(err, age.ErrIncorrectIdentity):
 		return err
 	case kms.CodeOf(err) == kms.CodeUnauthenticated:
-		err = fmt.Errorf("%w; 'lockstep whoami' must work in the shell that runs age", err)
+		err = fmt.Errorf("%w; check your credentials with 'lockstep whoami' in the shell that runs age", err)
 	case errors.Is(err, fs.ErrNotExist):
 		err = fmt.Errorf("%w; age runs its plugins in another folder, so LOCKSTEP_ variables need absolute paths", err)
 	}

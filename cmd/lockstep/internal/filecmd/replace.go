@@ -38,7 +38,7 @@ func (j *job) replace(f *outfile.File) error {
 			"If the empty input is intended, remove the output file first")
 	}
 	if j.kept, err = f.Commit(!j.overwrite); errors.Is(err, outfile.ErrCannotKeep) {
-		return fmt.Errorf("%w: copy it elsewhere if you need it, and then use --overwrite", err)
+		return fmt.Errorf("%w: copy the file elsewhere if you need it, and then use --overwrite", err)
 	}
 	return err
 }

@@ -154,7 +154,7 @@ func (c *clusterKey) Unwrap(stanzas []*age.Stanza) (fileKey []byte, err error) {
 		return nil, age.ErrIncorrectIdentity
 	}
 	if len(ours) > maxStanzas {
-		return nil, fmt.Errorf("the file's header names %d Lockstep keys, and the limit is %d", len(ours), maxStanzas)
+		return nil, fmt.Errorf("the file's header names %d Lockstep keys, but the limit is %d", len(ours), maxStanzas)
 	}
 	var first error
 	for _, s := range ours {

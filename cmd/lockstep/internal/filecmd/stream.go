@@ -93,7 +93,7 @@ func openAge(in io.Reader) (io.Reader, error) {
 			"starting with that line")
 	case bytes.HasPrefix(saved, []byte(ageIntro+"v1")), bytes.HasPrefix(start, []byte(ageIntro+"v1\r")):
 		return nil, errors.New("the file was damaged by a text conversion, such as PowerShell's > or git's line " +
-			"ending conversion: get the original, and write files with --out or --armor")
+			"ending conversion: get the original file. To prevent such damage, encrypt with --out or --armor")
 	case bytes.HasPrefix(start, []byte(ageIntro)):
 		return nil, errors.New("the file uses an unsupported version of the age format")
 	}

@@ -16,7 +16,7 @@ import (
 
 const accessNameHelp = `NAME is a user, a role, or the email address or subject of someone who has
 signed in through an identity provider. If NAME matches more than one identity,
-write user/NAME or role/NAME, or specify the subject together with --issuer.`
+use user/NAME or role/NAME, or specify the subject together with --issuer.`
 
 func (a commands) access() *cobra.Command {
 	return cli.Group("access", "Review, suspend and resume an identity's access", accessNameHelp,
@@ -31,7 +31,7 @@ func accessFlags(cmd *cobra.Command, r *kms.AccessRequest) {
 // resolveAccess completes r if its name is that of a federated identity.
 func (a commands) resolveAccess(ctx context.Context, op *kms.Operation, r *kms.AccessRequest) error {
 	if cli.HasShare(r.Name) { // The name would be written to the audit log.
-		return cli.UsageErrorf("that is a key share, not the name of an identity")
+		return cli.UsageErrorf("the argument is a key share, not the name of an identity")
 	}
 	warning, err := a.Resolver(ctx).Access(op, r)
 	if warning != "" {
@@ -172,7 +172,7 @@ func accessName(i *kms.AccessIdentity) string {
 // describeCredentials prints an identity's credentials, those that it created for others, and the limits of both lists.
 func describeCredentials(w io.Writer, answer *kms.AccessAnswer) {
 	printCredentialList(w, "Credentials:", answer.Credentials, &answer.Identity)
-	printCredentialList(w, "Credentials that it created for others (suspending it does not stop these):",
+	printCredentialList(w, "Credentials that this identity created for others (suspension does not stop these):",
 		answer.Created, nil)
 	fmt.Fprintln(w, "\nNot traced:")
 	for _, sentence := range answer.NotTraced {

@@ -32,8 +32,8 @@ repeat any flags that you want to keep. Trust policies still control access.
 
 A client can log in at auth/approle with an access key as its role ID and secret
 ID. By default, the returned token contains that access key. After you run
-'lockstep auth-mount put approle', the login returns a session that the client
-can revoke.`,
+'lockstep auth-mount put approle', the login instead returns a session token
+that the client can revoke.`,
 		Example: `  lockstep auth-mount put k8s-prod --account-id 111122223333
   lockstep auth-mount put k8s-test --role-prefix test-
   lockstep auth-mount put jwt --issuer https://gitlab.example --default-role ci`}
@@ -46,7 +46,8 @@ can revoke.`,
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutAuthMount, (*client.Client).PutAuthMount), r,
 		func(args []string) error {
 			if cmd.Flags().Changed("account") && r.AccountID == "" {
-				return cli.UsageErrorf("--account is for your own client certificate; for the mount, use --account-id")
+				return cli.UsageErrorf("--account selects the account of your own client certificate; to set the " +
+					"account of the auth mount, use --account-id")
 			}
 			r.Path = authMountPath(args[0])
 			return nil

@@ -76,7 +76,7 @@ func parseConditions(given []string) (map[string][]string, error) {
 	for _, kv := range given {
 		name, value, ok := strings.Cut(kv, "=")
 		if !ok || name == "" {
-			return nil, cli.UsageErrorf("the condition key %q is not NAME=VALUE", kv)
+			return nil, cli.UsageErrorf("the condition key %q must have the form NAME=VALUE", kv)
 		}
 		keys[name] = append(keys[name], value)
 	}

@@ -69,14 +69,15 @@ func (a commands) createUser(c *client.Client, ctx context.Context, u *newUser, 
 		q := &kms.AttachPolicyRequest{Name: u.Name, PolicyARN: arn}
 		if err := c.AttachUserPolicy(ctx, q, a.ForStep(strconv.Itoa(i), opts)...); err != nil {
 			return nil,
-				fmt.Errorf("the user exists, but lacks a policy and has no access key; continue with 'lockstep "+
-					"user policy attach %s %s': %w", u.Name, arn, err)
+				fmt.Errorf("the user was created, but attaching a policy failed, and the user has no access key; "+
+					"continue with 'lockstep user policy attach %s %s': %w", u.Name, arn, err)
 		}
 	}
 	if u.accessKey {
 		q := &kms.IdentityRequest{Name: u.Name}
 		if made.AccessKeyAnswer, err = c.CreateAccessKey(ctx, q, a.ForStep("key", opts)...); err != nil {
-			return nil, fmt.Errorf("the user exists; continue with 'lockstep access-key create %s': %w", u.Name, err)
+			return nil, fmt.Errorf("the user was created, but creating the access key failed; continue with "+
+				"'lockstep access-key create %s': %w", u.Name, err)
 		}
 	}
 	return made, nil

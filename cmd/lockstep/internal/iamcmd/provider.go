@@ -279,8 +279,8 @@ func (a commands) anchorCreate() *cobra.Command {
 		Long: `Trusts the client certificates of a certificate authority. Each --map says which
 role a certificate assumes. A mapping has role=ROLE and at least one condition:
 cn=, ou=, dns=, uri= or email=. All conditions must match, and * stands for any
-characters. The first matching mapping wins. A value with a comma is quoted:
-'role=shop,"cn=Doe, Ann"'.`,
+characters. The first matching mapping wins. Quote a condition that contains a
+comma: 'role=shop,"cn=Doe, Ann"'.`,
 		Example: `  lockstep trust-anchor create office --ca-file ca.pem --map role=shop,cn=shop-*
   lockstep trust-anchor create mesh --ca-file ca.pem --map role=shop,uri=spiffe://example/shop --map role=other,ou=others`}
 	f := cmd.Flags()
@@ -355,8 +355,8 @@ func mappingParts(m *kms.CertificateMapping) []struct {
 
 func parseMapping(given string) (kms.CertificateMapping, error) {
 	var m kms.CertificateMapping
-	wrong := cli.UsageErrorf("--map must be role=ROLE with at least one of cn=, ou=, dns=, uri= and email=, each "+
-		"once and separated by commas, not %q", given)
+	wrong := cli.UsageErrorf("invalid --map %q: specify role=ROLE and at least one of cn=, ou=, dns=, uri= and "+
+		"email=. Separate the fields with commas, and use each only once", given)
 	parts, err := csv.NewReader(strings.NewReader(given)).Read()
 	if err != nil || len(parts) < 2 {
 		return m, wrong

@@ -37,13 +37,13 @@ func (a commands) roleCreate() *cobra.Command {
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a role",
 		Long: `Creates a role. Its trust policy says who may assume it, and its other policies
 say what it may do. --issuer and --subject generate a trust policy that accepts
-the issuer's tokens for those subjects. The generated policy requires one of the
-audiences (client IDs) that the OIDC provider has when you run this command. For
-any other trust policy, use --trust.
+the issuer's tokens for those subjects. The generated policy also requires the
+token's audience to be one of the OIDC provider's current client IDs. Client IDs
+that you add later are not accepted. For any other trust policy, use --trust.
 
 --claim-tag copies a claim into a session tag, which policies can use as
-${aws:PrincipalTag/TAG}. Name a nested claim with a JSON pointer. A login fails
-if the claim is missing, is a list, or contains a slash or wildcard.`,
+${aws:PrincipalTag/TAG}. Specify a nested claim with a JSON pointer. A login
+fails if the claim is missing, is a list, or contains a slash or wildcard.`,
 		Example: `  lockstep role create build --issuer https://gitlab.com --subject 'project_path:acme/shop:*'
   lockstep role create pods --issuer https://k8s.internal --subject '*' --claim-tag ns=/kubernetes.io/namespace
   lockstep role create ci --trust trust.json --max-session 2h --description "pipelines"`}
@@ -90,9 +90,9 @@ func (a commands) roleUpdate() *cobra.Command {
 		Long: `Changes the specified settings. To clear a setting, use 0 or an empty string.
 --claim-tag replaces all claim tags; existing sessions keep their tags.
 
---token-ttl sets the lifetime of Vault tokens. It also limits the role's
-sessions at the other APIs. Renewal extends a token only if the role also has a
-longer --token-max-ttl, or --token-periodic.`,
+--token-ttl sets the lifetime of Vault tokens. It also limits the duration of
+the role's sessions in the other APIs. Renewal extends a token only if the role
+also has a longer --token-max-ttl, or --token-periodic.`,
 		Example: `  lockstep role update shop --max-session 4h
   lockstep role update shop --description=
   lockstep role update ci --role-id ci --token-ttl 20m --token-max-ttl 4h`}

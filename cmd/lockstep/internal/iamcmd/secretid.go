@@ -95,9 +95,9 @@ func (a commands) secretIDImport() *cobra.Command {
 	r := &kms.ImportSecretIDRequest{}
 	cmd := &cobra.Command{Use: "import NAME [FILE]", Short: "Register an existing secret ID",
 		Args: cli.Between(1, 2, "NAME", "FILE"),
-		Long: `Registers the secret ID in FILE or on standard input. Lockstep counts the secret
-ID's lifetime and uses from the time of the import, so set --ttl and --uses to
-the time and uses that remain in Vault.
+		Long: `Registers the secret ID in FILE or on standard input. The secret ID's lifetime
+and login count start again at the import, so set --ttl and --uses to the time
+and number of logins that the secret ID has left in Vault.
 
 If the input is a .env file, the command reads the variable whose name ends in
 SECRET_ID.`,
@@ -126,7 +126,8 @@ func (a commands) secretIDIn(file []byte) (kms.SensitiveString, error) {
 	if !secretIDAssignment.Match(file) {
 		id := bytes.TrimSpace(file)
 		if bytes.ContainsAny(bytes.TrimRight(id, "="), "=\n") {
-			a.Remark("Warning: the whole input is now the secret ID. In a .env file, name the variable SECRET_ID.")
+			a.Remark("Warning: the whole input is used as the secret ID. To import from a .env file, name the " +
+				"variable SECRET_ID.")
 		}
 		return kms.SensitiveString(id), nil
 	}

@@ -33,7 +33,7 @@ func (a commands) readTrust(ctx context.Context, t trustFlags, file string) (kms
 	case t.subjects == nil:
 		return a.ReadPolicyFor(policy.TrustPolicy, file)
 	case file != "":
-		return "", cli.UsageErrorf("give either a trust policy file or --issuer, not both")
+		return "", cli.UsageErrorf("specify either a trust policy file or --issuer, not both")
 	case t.issuer == "" || slices.Contains(t.subjects, ""):
 		return "", cli.UsageErrorf("--issuer and --subject must not be empty")
 	}

@@ -143,7 +143,7 @@ func nameOtherDER(der []byte) error {
 		return errCertificate
 	}
 	if _, err := x509.ParseCertificateRequest(der); err == nil {
-		return errors.New("the file contains a certificate request and no private key")
+		return errors.New("the file contains a certificate request but no private key")
 	}
 	_, err := x509.ParsePKCS1PublicKey(der)
 	if _, ok := decode[publicKeyInfo](der); ok || err == nil && len(der) > maxRawBytes {

@@ -28,9 +28,9 @@ type keyFile struct {
 func (k keyFile) checkSize() error {
 	const minRawBytes = 28 // of HMAC_224
 	if n := len(k.material); k.spec == "" && (n < minRawBytes || n > maxRawBytes) {
-		return fmt.Errorf("the file contains %s and no private key in PEM, DER, OpenSSH format or JWK; a symmetric "+
-			"key "+
-			"has %d bytes, and an HMAC key %d to %d", text.Count(n, "byte"), symmetricBytes, minRawBytes, maxRawBytes)
+		return fmt.Errorf("the file contains %s, but a symmetric key must have %d bytes, and an HMAC key %d to %d; "+
+			"the file also has no private key in PEM, DER, OpenSSH "+
+			"format or JWK", text.Count(n, "byte"), symmetricBytes, minRawBytes, maxRawBytes)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ var (
 		`(t=$(mktemp) && trap 'rm -f "$t"' EXIT && trap exit INT && cat FILE > "$t" && ` +
 			`ssh-keygen -p -N '' -f "$t" >&2 && IMPORT "$t")`}
 
-	errCertificate = errors.New("the file contains a certificate and no private key")
+	errCertificate = errors.New("the file contains a certificate but no private key")
 	errPublicKey   = errors.New("the file contains a public key, not a private key")
 	errDamagedKey  = errors.New("the file contains a private key that is damaged: copy it again")
 )
@@ -174,8 +174,8 @@ func parsePEM(file, blocks []byte) (keyFile, error) {
 		case strings.HasSuffix(kind, "PUBLIC KEY"):
 			other = errPublicKey
 		case other == nil:
-			other = fmt.Errorf("the file contains a PEM block of type %.40q and no private key that Lockstep "+
-				"reads", kind)
+			other = fmt.Errorf("the file contains a PEM block of type %.40q but no private key in a "+
+				"supported format", kind)
 		}
 	}
 	if _, err := text.StrictPEM(file); err != nil && bytes.Count(blocks, []byte("\n")) > 0 {
@@ -210,7 +210,8 @@ func parseOpenSSH(content []byte) (keyFile, error) {
 	switch t := public.Type; {
 	case strings.HasPrefix(t, "sk-"):
 		return keyFile{},
-			errors.New("the file contains only the handle of a key that never leaves its FIDO security key")
+			errors.New("the file contains only a reference to a private key that is stored in a FIDO security key " +
+				"and cannot be exported")
 	case t != ssh.KeyAlgoRSA && t != ssh.KeyAlgoED25519 && !strings.HasPrefix(t, "ecdsa-sha2-nistp"):
 		return keyFile{}, errNoSpec(fmt.Sprintf("an OpenSSH key of type %.40q", t))
 	case header.Cipher != "none":
@@ -244,7 +245,8 @@ func parseJWK(content []byte) (keyFile, error) {
 		return keyFile{}, errDamagedKey
 	}
 	if len(members.Keys) > 1 {
-		return keyFile{}, fmt.Errorf("the file contains a set of %d JSON Web Keys: give one of them", len(members.Keys))
+		return keyFile{}, fmt.Errorf("the file contains a set of %d JSON Web Keys: import a file that "+
+			"contains only one", len(members.Keys))
 	}
 	if len(members.Keys) == 1 {
 		if content = members.Keys[0]; json.Unmarshal(content, &members) != nil {

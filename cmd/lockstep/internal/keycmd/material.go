@@ -41,7 +41,8 @@ type importFlags struct {
 
 func (o *importFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&o.expires, "expires", "", "when the material is deleted: in 30d or 12h, or at 2027-01-31T12:00:00Z (default: never)")
+	f.StringVar(&o.expires, "expires", "", "delete the material after a duration (30d, 12h) or at a time "+
+		"(2027-01-31T12:00:00Z) (default: never)")
 	f.StringVar(&o.importType, "type", "",
 		"NEW to import material for the next rotation, or EXISTING to reimport earlier material (default: chosen "+
 			"automatically)")
@@ -191,7 +192,7 @@ hours, import the result with 'lockstep key import-material'.
 				return err
 			}
 			if filepath.Clean(keyFile) == filepath.Clean(tokenFile) {
-				return cli.UsageErrorf("--public-key and --token name the same file")
+				return cli.UsageErrorf("--public-key and --token must not be the same file")
 			}
 			answer, err := c.GetParametersForImport(cmd.Context(), &r)
 			if err != nil {
@@ -342,7 +343,7 @@ func (a commands) writeFile(name string, content []byte, mode os.FileMode) error
 		old, _ := a.ReadText(name) // A file that cannot be read is kept like any other.
 		defer clear(old)
 		if bytes.Contains(old, []byte("PRIVATE KEY-----")) {
-			return fmt.Errorf("%s holds a private key: write to another file", name)
+			return fmt.Errorf("%s holds a private key, which would be overwritten: write to another file", name)
 		}
 	}
 	kept, err := outfile.Write(name, content, mode)

@@ -67,9 +67,9 @@ func explainMismatch(ctx context.Context, c *client.Client, key string, k keyFil
 		}
 	}
 	if spec == "" {
-		return fmt.Errorf("the file contains %d bytes and no private key: %w", len(k.material), refusal)
+		return fmt.Errorf("the file contains %d raw bytes, not a private key: %w", len(k.material), refusal)
 	}
-	return fmt.Errorf("the file contains %d bytes and no private key, and %s takes %s: %w", len(k.material), spec,
+	return fmt.Errorf("the file contains %d raw bytes, but %s requires %s: %w", len(k.material), spec,
 		needed,
 		refusal)
 }

@@ -47,7 +47,8 @@ func connectStore(c *client.Client, ctx context.Context, r *kms.CustomKeyStoreRe
 	}
 	for _, s := range a.CustomKeyStores {
 		if s.ConnectionState == kms.StoreFailed {
-			return fmt.Errorf("%s: %s Run 'lockstep custom-key-store disconnect %s' before you update or connect it",
+			return fmt.Errorf("%s: %s Run 'lockstep custom-key-store disconnect %s' before you update or reconnect "+
+				"the key store",
 				kms.Printable(s.ConnectionErrorCode), kms.Printable(s.ConnectionErrorMessage), r.CustomKeyStoreID)
 		}
 	}
@@ -171,7 +172,7 @@ the key store.`,
 				XksProxyAuthenticationCredential: b.request.XksProxyAuthenticationCredential,
 			}
 			if *r == (kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: args[0]}) {
-				return errors.New("nothing to change: give --name, --xks-endpoint, --xks-path or a credential")
+				return errors.New("nothing to change: specify --name, --xks-endpoint, --xks-path or a credential")
 			}
 			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).UpdateCustomKeyStore), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintf(w, "%s is changed.\n", args[0]) })

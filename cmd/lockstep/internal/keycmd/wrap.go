@@ -58,7 +58,7 @@ func Wrap(algorithm kms.WrappingAlgorithm, spki []byte, material kms.Sensitive) 
 	}
 	wrapped, err := wrapper.Wrap(material)
 	if err != nil {
-		return nil, fmt.Errorf("the material has %d bytes, which cannot be wrapped", len(material))
+		return nil, fmt.Errorf("cannot wrap key material that is %d bytes long", len(material))
 	}
 	first, err := rsa.EncryptOAEP(h, rand.Reader, public, aes[:], nil)
 	if err != nil {

@@ -88,8 +88,8 @@ func issuing[R any](i *issuer, register cli.Method[R, kms.KMIPClientEntry]) cli.
 		case kms.IsRefusal(err) && i.isUnregistered(ctx, c):
 			i.discard()
 		case err != nil:
-			err = fmt.Errorf("%w; the files in %s are kept, and are valid if 'lockstep kmip client list' shows "+
-				"the certificate %x", err, i.dir, i.fingerprint[:6])
+			err = fmt.Errorf("%w; the certificate may have been registered anyway, so the files in %s are kept. They "+
+				"are valid if 'lockstep kmip client list' shows the certificate %x", err, i.dir, i.fingerprint[:6])
 		case i.address == "":
 			i.Remark("this node does not serve KMIP yet: set kmip_listen, usually to :5696")
 		}

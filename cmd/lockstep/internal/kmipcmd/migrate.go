@@ -71,7 +71,7 @@ func (m *migration) run(ctx context.Context, a *cli.App, ids []string) (err erro
 	const opQuery, queryServer = 0x18, 3
 	server, err := m.to.call(opQuery, ttlv.QueryFunction.Enum(queryServer))
 	if err != nil || string(server.Find(ttlv.VendorIdentification).Bytes) != "Lockstep" {
-		return cmp.Or(err, fmt.Errorf("--to must be a Lockstep node, and %s is not", m.to.addr))
+		return cmp.Or(err, fmt.Errorf("--to must be a Lockstep node, but %s is not", m.to.addr))
 	}
 	if len(ids) == 0 {
 		if ids, err = m.from.locate(); len(ids) == 0 {

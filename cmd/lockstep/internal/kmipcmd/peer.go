@@ -163,7 +163,8 @@ func (p *peer) locate() (ids []string, err error) {
 		}
 		for _, item := range page.Items {
 			if id := string(item.Bytes); seen[id] {
-				return nil, fmt.Errorf("%s lists the object %.64q twice, and may omit others", p.addr, id)
+				return nil, fmt.Errorf("%s lists the object %.64q twice, so its list is unreliable and may omit "+
+					"other objects", p.addr, id)
 			} else if item.Tag == ttlv.UniqueIdentifier {
 				seen[id] = true
 				ids = append(ids, id)

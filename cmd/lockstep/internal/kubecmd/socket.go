@@ -23,7 +23,7 @@ func listen(path string) (net.Listener, error) {
 	switch {
 	case path == "" || strings.HasPrefix(strings.TrimPrefix(path, "/"), "@"):
 		return nil, cli.UsageErrorf(
-			"--socket must be a file: any process on the host could decrypt through an abstract socket")
+			"--socket must be a file path, not an abstract socket, which any process on the host could use to decrypt")
 	case len(path) > maxSocketPath:
 		return nil, cli.UsageErrorf("--socket is %d bytes long, but a socket path can have at most %d",
 			len(path), maxSocketPath)

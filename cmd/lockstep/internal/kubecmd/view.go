@@ -12,7 +12,8 @@ type logPosition struct{ epoch, index uint64 }
 
 func parsePosition(s string) (p logPosition, err error) {
 	if _, err := fmt.Sscanf(s, "%d.%d", &p.epoch, &p.index); err != nil {
-		return p, errors.New("the response has no Lockstep-Index header: a proxy must forward this header")
+		return p, errors.New("the response has no Lockstep-Index header: if you use a proxy, configure it to " +
+			"forward this header")
 	}
 	return p, nil
 }

@@ -37,7 +37,7 @@ func (a commands) awaitBrowser(ctx context.Context, page string, query url.Value
 	page += query.Encode()
 	invitation := "Open this address in a browser on this machine:"
 	if open && a.openBrowser(page) == nil {
-		invitation = "Sign in in your browser. If it does not open, go to:"
+		invitation = "Use your browser to sign in. If it does not open, go to:"
 	}
 	fmt.Fprintf(a.Err, "%s\n\n  %s\n\nWaiting for sign-in. For a browser on another machine, rerun with --paste.\n",
 		invitation, page)

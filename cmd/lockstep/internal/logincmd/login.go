@@ -70,7 +70,7 @@ func (o *loginOptions) check() error {
 	switch {
 	case o.role == "":
 		return cli.UsageErrorf("ROLE is missing: specify the role to assume after signing in at your identity " +
-			"provider; a cluster without a provider has only access keys")
+			"provider; if the cluster has no identity provider, use access keys instead")
 	case o.duration != 0 && (o.duration < 15*time.Minute || o.duration > 12*time.Hour):
 		return cli.UsageErrorf("--duration must be from 15m to 12h")
 	case o.console != "" && !profile.IsURL(o.console):
@@ -196,7 +196,7 @@ func (a commands) checkConsole(ctx context.Context, addr string, o loginOptions)
 	case kms.CodeInvalidIdentityToken:
 		return errNoProvider
 	case kms.CodeIssuerUnreachable:
-		return errors.New("the node cannot reach the identity provider; its log has the reason")
+		return errors.New("the node cannot reach the identity provider; see the node's log for the reason")
 	case kms.CodeInvalidARN:
 		return errors.New("the role name or account name is not valid")
 	}

@@ -199,7 +199,7 @@ func TestFlagsWinOverVariablesAndVariablesOverProfiles(t *testing.T) {
 	p.sees("profile add test --addr "+prod.URL, "already exists")
 	p.sees("profile add ../x --addr "+prod.URL, "is not a valid profile name")
 	p.sees("profile set test --addr kms1", "is not a URL")
-	p.sees("whoami --profile tset", "there is no profile tset, only prod, test")
+	p.sees("whoami --profile tset", "there is no profile tset; available profiles: prod, test")
 	p.sees("profile remove test", "was removed")
 	p.sees("profile show", "there is no default profile")
 }

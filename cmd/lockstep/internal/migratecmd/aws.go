@@ -85,8 +85,8 @@ func (m *awsMigration) checkSourceIsNotThisCluster(ctx context.Context, key stri
 
 func (m *awsMigration) run(ctx context.Context, keys []string) error {
 	if m.useDefaultPolicy && len(keys) == 0 {
-		return cli.UsageErrorf("--default-policy drops a key's policy with its Deny statements: name the keys with " +
-			"--key")
+		return cli.UsageErrorf("--default-policy drops a key's policy, including its Deny statements, so you must " +
+			"select the keys with --key")
 	}
 	err := m.connect(ctx)
 	if err == nil && len(keys) == 0 {
@@ -104,7 +104,7 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 		outcomes = append(outcomes, o)
 		err := m.migrate(ctx, o)
 		if kms.CodeOf(err) == kms.CodeMalformedPolicy {
-			err = fmt.Errorf("%w; to migrate it without its policy, use --key and --default-policy", err)
+			err = fmt.Errorf("%w; to migrate the key without its policy, use --key and --default-policy", err)
 		}
 		o.addProblem("not migrated", err)
 		if !m.app.WantsJSON() { // Print each outcome immediately, to show progress.

@@ -110,7 +110,8 @@ func (t *awsAccessTranslator) translatePolicy(text string) (kms.PolicyDocument, 
 	// Refuse a policy that names a principal which could not be translated. A Deny for that principal would silently
 	// stop applying.
 	if t.translateValue("", document); t.untranslatableValue != "" {
-		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches no identity in Lockstep",
+		return "", kms.Errorf(kms.CodeMalformedPolicy, "the key policy refers to %q, which matches no "+
+			"identity in Lockstep",
 			t.untranslatableValue)
 	}
 	if !t.changed {

@@ -87,7 +87,7 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 	if o.KeyID == "" {
 		if strings.Contains(strings.ToLower(string(request.Policy)), "kms:resourcealiases") &&
 			len(m.missingAliases(ctx, o)) < len(o.Aliases) {
-			return errors.New("its policy depends on its aliases, and at least one of them cannot be migrated")
+			return errors.New("the key policy depends on the key's aliases, but at least one alias cannot be migrated")
 		}
 		if known.stage = stageCreated; k.KeyState == kms.StateDisabled {
 			known.stage = stageCreatedDisabled
@@ -185,14 +185,15 @@ func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKe
 	}
 	copies, err := findAWSCopies(ctx, there)
 	if err != nil {
-		return "", fmt.Errorf("looking for its primary key in %s: %w", original.Region, err)
+		return "", fmt.Errorf("cannot look up the replica's primary key in %s: %w", original.Region, err)
 	}
 	primary, err := copies.lookup(original.ARN)
 	if err != nil {
 		return "", err
 	}
 	if primary.arn == "" || cfg.Region == "" {
-		return "", fmt.Errorf("it is a replica: migrate region %s first, and specify --region each time",
+		return "", fmt.Errorf("the key is a multi-Region replica: migrate region %s first, because the primary key "+
+			"is there, and specify --region in each run",
 			original.Region)
 	}
 	made, err := there.ReplicateKey(ctx, &kms.ReplicateKeyRequest{KeyID: primary.arn, ReplicaRegion: cfg.Region, Description: r.Description, Policy: r.Policy, Tags: r.Tags})

@@ -136,7 +136,8 @@ func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pair
 	}
 	defer clear(back.Plaintext)
 	if subtle.ConstantTimeCompare(back.Plaintext, opened.Plaintext) != 1 {
-		return nil, "", errors.New("the new ciphertext has a different plaintext")
+		return nil, "", errors.New("verification failed: the new ciphertext decrypts to a different plaintext than " +
+			"the original")
 	}
 	return moved, back.KeyID, nil
 }
@@ -147,7 +148,8 @@ func (e *awsReEncryption) destinationFor(original string) (string, error) {
 	}
 	found, err := e.copies.lookup(original)
 	if err == nil && found.arn == "" {
-		err = fmt.Errorf("its key %s has not been migrated: run 'lockstep migrate aws', or specify --key", original)
+		err = fmt.Errorf("the ciphertext's AWS key %s has not been migrated: run 'lockstep migrate aws', or "+
+			"specify --key", original)
 	}
 	return found.arn, err
 }

@@ -92,7 +92,7 @@ The following are reported, but do not change the exit status:
 - HMAC keys that are not copied because you omitted --hmac
 - retired versions (below min_decryption_version) and soft-deleted versions
 - key rotation schedules and deletion_allowed
-- that Lockstep ciphertexts are longer than Vault ciphertexts
+- ciphertexts that are longer in Lockstep than in Vault
 - policies and roles, unless you specify --draft
 - missing roles, secret IDs and namespaces, unless you specify --verify
 - items that you may not read or copy, unless you specify --only or --verify`,
@@ -108,13 +108,13 @@ The following are reported, but do not change the exit status:
 			case o.accepted != nil && !o.verify:
 				return cli.UsageErrorf("--accept needs --verify")
 			case live && o.copyRetiredVersions && o.exportMethod != vaultByBackup:
-				return cli.UsageErrorf("only a backup has retired versions (below min_decryption_version): add --by " +
-					"backup")
+				return cli.UsageErrorf("retired versions (below min_decryption_version) can be copied only from a " +
+					"backup: add --by backup")
 			}
 			keysOnly := len(names) > 0 || len(o.files) > 0 || o.prefix != "" || cmd.Flags().Changed("mount")
 			if keysOnly && (o.only != nil || o.draftFile != "") {
 				return cli.UsageErrorf("--only and --draft cannot be combined with NAME, --mount, --prefix or " +
-					"--file. To name a key, use --only MOUNT/NAME")
+					"--file. To select a key, use --only MOUNT/NAME")
 			}
 			o.dryRun = o.dryRun || o.verify
 			o.mount = strings.Trim(o.mount, "/")

@@ -215,7 +215,8 @@ func (a commands) readVaultFiles(files []string) (map[string]*vaultKey, error) {
 	for name, export := range exports {
 		k := keys[name]
 		if k == nil || k.Material != nil || k.Type != export.Type || export.Material[k.Latest+1] != nil {
-			return nil, fmt.Errorf("the export of %s needs the key's current description as another --file: vault read -format=json transit/keys/%[1]s", name)
+			return nil, fmt.Errorf("the export of %s also needs the key's current description. Add another --file "+
+				"with the output of: vault read -format=json transit/keys/%[1]s", name)
 		}
 		k.Material = export.Material
 	}

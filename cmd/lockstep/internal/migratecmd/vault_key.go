@@ -75,8 +75,8 @@ func (k *vaultKey) checkMovable(first int) error {
 		return fmt.Errorf("the key derivation %q is not supported", k.KDF)
 	case k.Convergent && (k.ConvergentVersion == 0 || k.ConvergentVersion == 1):
 		// Convergent version 0 is treated like version 1. It marks a key from before Vault numbered these schemes.
-		return errors.New("ciphertexts of convergent encryption version 1 lack their nonce: decrypt them with Vault " +
-			"and encrypt them with Lockstep")
+		return errors.New("ciphertexts of convergent encryption version 1 cannot be migrated, because they do not " +
+			"include their nonce: decrypt them with Vault and encrypt them with Lockstep")
 	case k.Latest < first:
 		return errors.New("the key description lists no versions")
 	case k.Latest-first >= kms.MaxMovedVersions:

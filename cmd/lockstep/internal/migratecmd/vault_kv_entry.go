@@ -104,14 +104,15 @@ func (e *kvEntry) hide(ctx context.Context, unserved []int) error {
 		}
 	}
 	if kept != nil {
-		e.differs("Vault does not serve these versions, but the cluster does. Unless that is intended, hide them: "+
-			"'lockstep secret delete %s %s'", e.Name, spaced(kept))
+		e.differs("Vault does not serve these versions, but the cluster does. Unless that is intended, soft-delete "+
+			"them: 'lockstep secret delete %s %s'", e.Name, spaced(kept))
 	}
 	if versions == nil {
 		return nil
 	}
 	if e.verify {
-		e.differs("Vault no longer serves these versions: %s. A run without --verify hides them.", spaced(versions))
+		e.differs("Vault no longer serves these versions: %s. A run without --verify soft-deletes them "+
+			"in Lockstep.", spaced(versions))
 		return nil
 	}
 	if err := e.send(ctx, &kms.ImportSecretRequest{Hide: versions}); err != nil {

@@ -75,7 +75,8 @@ func (r *vaultRun) compareRoles(ctx context.Context, hasAll bool) {
 	}
 	if gone := slices.Concat(slices.Collect(maps.Values(drafted))...); hasAll && len(gone) > 0 {
 		slices.Sort(gone)
-		r.report.addDifference("Vault no longer has these drafted roles, which still work in Lockstep: %s.",
+		r.report.addDifference("These roles from a --draft script no longer exist in Vault, but still work in "+
+			"Lockstep: %s.",
 			strings.Join(gone, ", "))
 	}
 }

@@ -123,15 +123,15 @@ func (r *vaultRun) compareKVMount(m *kvMigration, entry vaultMountEntry, config 
 	switch {
 	case theirs != ours:
 		r.report.addDifference("%s/ is KV version %d in Vault, but version %d in Lockstep, so its clients need other "+
-			"paths. If no client uses the Lockstep mount yet, run (from cluster level 4): 'lockstep mount tune %[1]s "+
-			"--kv-version %[2]d'",
+			"paths. If no client uses the Lockstep mount yet, run this command (requires cluster level 4): 'lockstep "+
+			"mount tune %[1]s --kv-version %[2]d'",
 			mount, theirs, ours)
 	case m.isVersion1 && here.Tuning[refreshSetting] != entry.refresh():
 		r.report.addDifference("%s/ has a different %s in Lockstep, so agents refresh its values at a different "+
 			"interval. Set it to %d with the Vault API.", mount, refreshSetting, entry.Config.Refresh)
 	case config.isKnown && (here.MaxVersions != config.MaxVersions || here.CASRequired != config.CASRequired):
-		r.report.addDifference("%s/ keeps its settings in Lockstep. In Vault, max_versions is %d and "+
-			"cas_required is %t.",
+		r.report.addDifference("%s/ has different settings in Lockstep, which were not changed. In Vault, "+
+			"max_versions is %d and cas_required is %t.",
 			mount, config.MaxVersions, config.CASRequired)
 	}
 }

@@ -151,7 +151,7 @@ func (m *vaultMigration) describe(ctx context.Context, name string) (*vaultKey, 
 	if k := m.keysFromFiles[name]; k != nil {
 		return k, nil
 	}
-	return nil, errors.New("none of the files has this key")
+	return nil, errors.New("none of the files specified with --file contains this key")
 }
 
 // fetchMaterial downloads into k whatever is to travel in plaintext: everything with --by export or --by backup, and
@@ -181,8 +181,8 @@ func (m *vaultMigration) fetchMaterial(ctx context.Context, k *vaultKey, o *vaul
 	return err
 }
 
-const vaultNoHMACs = "NO HMACS. The HMAC keys that Vault keeps beside a key's versions are not copied by this run. " +
-	"Without them, transit/hmac and the verification of HMACs ARE REFUSED under such a key. "
+const vaultNoHMACs = "NO HMACS. Vault stores an HMAC key with each key version, and this run does not copy these " +
+	"HMAC keys. Without them, requests to generate (transit/hmac) or verify an HMAC ARE REFUSED. "
 
 // warnOfMissingHMACKeys adds a warning if the way of this run cannot carry the HMAC keys of k.
 func (m *vaultMigration) warnOfMissingHMACKeys(k *vaultKey, o *vaultOutcome) {

@@ -97,8 +97,8 @@ func (r *vaultReport) conclude(o vaultOptions) {
 		}
 	}
 	if removed != nil {
-		r.addNote("The migration hides the versions that Vault has removed. They are soft-deleted in Lockstep, "+
-			"and 'lockstep secret undelete' restores them: %s.", someOf(removed))
+		r.addNote("Versions that Vault has removed are soft-deleted in Lockstep, where 'lockstep secret undelete' "+
+			"can restore them: %s.", someOf(removed))
 	}
 	if hidden != nil {
 		r.addWarning("Vault does not export soft-deleted versions, so they count as destroyed in Lockstep, and only "+
@@ -165,7 +165,7 @@ func (r *vaultReport) failure(o vaultOptions) error {
 	case o.dryRun:
 		return fmt.Errorf("%s could not be migrated yet: see the report", failed)
 	}
-	return fmt.Errorf("%s could not be migrated: keep Vault for those", failed)
+	return fmt.Errorf("%s could not be migrated: keep Vault for those items", failed)
 }
 
 // print writes the report. Warnings come last, where they stay on the screen.

@@ -116,7 +116,8 @@ func (m *vaultMigration) planTargets(k *vaultKey) ([]vaultTarget, error) {
 		}
 		for i := range t.lastVersion - t.firstVersion + 1 {
 			if len(t.material[t.firstVersion+i]) == 0 {
-				return nil, fmt.Errorf("the export or backup has no secret key of version %d for %s", t.firstVersion+i,
+				return nil, fmt.Errorf("the export or backup has no key material for "+
+					"version %d of %s", t.firstVersion+i,
 					t.alias)
 			}
 		}
@@ -221,8 +222,8 @@ func (m *vaultMigration) findExisting(ctx context.Context, k *vaultKey, t *vault
 	case len(t.present) > 0 || isEmpty || isRetired:
 		return nil
 	case t.spec != kms.SymmetricDefault && !m.level.hasWholeKeys():
-		return errors.New(t.alias + " already has a different version, and can have only one below " +
-			"cluster level 3. " + vaultPrefixHint)
+		return errors.New(t.alias + " already has a different version, and this type of key can have only one " +
+			"version until the cluster is upgraded to level 3. " + vaultPrefixHint)
 	}
 	return fmt.Errorf("%s in Lockstep has none of the Vault key's versions, so it may be another key with the same "+
 		"name. %s", t.alias, vaultPrefixHint)

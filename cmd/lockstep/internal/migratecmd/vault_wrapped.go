@@ -70,7 +70,8 @@ func withWrappingAdvice(err error) error {
 			err, vaultTempKeyPrefix)
 	case strings.Contains(err.Error(), "unsupported path"), strings.Contains(err.Error(), "unknown key type"),
 		strings.Contains(err.Error(), "ciphertext"): // Before it had public keys, Vault asked for a ciphertext.
-		return fmt.Errorf("%w. This Vault cannot wrap the key: --by export passes it through this machine in plaintext",
+		return fmt.Errorf("%w. This Vault cannot wrap the key: you can use --by export instead, which passes the key "+
+			"through this machine in plaintext",
 			err)
 	case status == http.StatusBadRequest:
 		return err
@@ -137,6 +138,7 @@ func (m *vaultMigration) discardIfEmpty(ctx context.Context, id, alias string, o
 		return
 	}
 	if err = m.cluster.DeleteAlias(ctx, &kms.DeleteAliasRequest{AliasName: alias}); err != nil {
-		o.addNote("Before the next run, free the name of the empty key: 'lockstep alias delete %s'", alias)
+		o.addNote("Before the next run, delete the alias that the failed import created: 'lockstep "+
+			"alias delete %s'", alias)
 	}
 }

@@ -22,9 +22,9 @@ func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	return a.ClientFlags(cli.Group("mount", "Manage the paths of keys and secrets in the Vault API",
 		`A mount is a path at which Vault clients find transit keys or KV secrets. The
-mount named transit is always available. Any other path without a slash works as
-a KV mount by default, without being enabled. To add another transit mount, or a
-mount whose path contains a slash, run 'lockstep mount enable'.`,
+mount named transit is always available. By default, any other top-level path,
+such as jobs, works as a KV mount without being enabled. To add another transit
+mount, or a mount whose path contains a slash, run 'lockstep mount enable'.`,
 		a.enable(), a.list(), a.describe(), a.tune(), a.disable()))
 }
 
@@ -85,14 +85,16 @@ func printMount(w io.Writer, m *kms.MountAnswer) {
 func (a commands) enable() *cobra.Command {
 	r := &kms.CreateMountRequest{}
 	cmd := &cobra.Command{Use: "enable PATH", Short: "Enable a transit or KV mount",
-		Long: `Enables a mount in all regions of your account. In a transit mount, the key
-named NAME has the alias alias/transit:PATH:NAME. A new KV version 1 mount keeps
-each secret's last 10 values.
+		Long: `Enables a mount at PATH in all regions of your account. PATH is the path that
+Vault clients use, such as team/transit. A transit key NAME in the mount has the
+Lockstep alias alias/transit:PATH:NAME. A new KV version 1 mount keeps each
+secret's last 10 values.
 
-If secrets already exist under PATH/, you can enable only a KV mount there, and
-those secrets become part of it. In that case, PATH must either contain no slash
-or be the path of a disabled mount. To set --drop-oldest or --kv-version 1 for
-existing secrets, enable the mount and then use 'mount tune'.`,
+If secrets already exist under PATH/, the new mount must be a KV mount, and
+those secrets become part of it. This works only for a top-level path (jobs, but
+not team/jobs), or when you re-enable a mount that was disabled. To apply
+--drop-oldest or --kv-version 1 to existing secrets, enable the mount without
+these flags and then use 'mount tune'.`,
 		Example: "  lockstep mount enable team/transit --type transit\n" +
 			"  lockstep mount enable jobs --type kv --max-versions 10"}
 	cmd.Flags().StringVar(&r.Type, "type", "", "transit or kv")

@@ -13,7 +13,8 @@ const maxHeld = 256 << 20
 
 func (f *File) hold(b []byte) (int, error) {
 	if f.size > maxHeld {
-		return 0, fmt.Errorf("%s can only be written in place, which is limited to %d MiB: write to a new file",
+		return 0, fmt.Errorf("%s cannot be replaced, and overwriting it in place is limited to %d MiB: write "+
+			"to a new file",
 			f.target, maxHeld>>20)
 	}
 	before := f.held

@@ -39,7 +39,7 @@ func Create(name string, mode fs.FileMode) (*File, error) {
 		return nil, err
 	}
 	if old != nil && !old.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a file", name)
+		return nil, fmt.Errorf("%s is not a regular file", name)
 	}
 	f := &File{old: old, mode: mode}
 	if f.target, err = follow(name); err != nil {

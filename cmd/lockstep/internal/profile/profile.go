@@ -131,11 +131,11 @@ func (p *Profile) Resolve() (*Profile, error) {
 	if p.From != "" {
 		var err error
 		if base, err = Read(p.Path(p.From)); err != nil {
-			return nil, fmt.Errorf("its settings come from another profile, which cannot be read: %w", err)
+			return nil, fmt.Errorf("this profile inherits settings from another profile, which cannot be read: %w", err)
 		}
 		if base.From != "" {
-			return nil, fmt.Errorf("its settings come from %s, which itself has a 'from' setting; profiles can "+
-				"inherit only one level", base.File)
+			return nil, fmt.Errorf("this profile inherits settings from %s, which itself has a 'from' setting; "+
+				"profiles can inherit only one level", base.File)
 		}
 	}
 	all := *p
@@ -203,7 +203,7 @@ func (p *Profile) set(key string, value *yaml.Node) error {
 
 func (p *Profile) check() error {
 	if len(p.Addrs) == 0 && p.From == "" {
-		return errors.New("a profile needs addr, the URLs of the nodes")
+		return errors.New("a profile needs addr, the setting that lists the node URLs")
 	}
 	for i, addr := range p.Addrs {
 		if !IsURL(addr) {
@@ -211,7 +211,7 @@ func (p *Profile) check() error {
 		}
 	}
 	if p.Console != "" && !IsURL(p.Console) {
-		return errors.New("console is not a URL such as https://kms.example.com")
+		return errors.New("the console setting is not a URL such as https://kms.example.com")
 	}
 	if (p.ClientCert == "") != (p.ClientKey == "") {
 		return errors.New("a client certificate and its key must be set together")

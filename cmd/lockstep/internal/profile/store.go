@@ -81,7 +81,7 @@ func (s Store) Read(name string) (*Profile, error) {
 		return nil, fmt.Errorf("there is no profile %s: use ./%[1]s for the folder of that name", name)
 	}
 	if names := s.Names(); len(names) > 0 {
-		return nil, fmt.Errorf("there is no profile %s, only %s", name, strings.Join(names, ", "))
+		return nil, fmt.Errorf("there is no profile %s; available profiles: %s", name, strings.Join(names, ", "))
 	}
 	return nil, fmt.Errorf("there is no profile %s: create it with 'lockstep profile add'", name)
 }

@@ -43,7 +43,7 @@ status is 127 if the program is not found, and 126 if it cannot be started.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		path, err := lookPath(args[0])
 		if err != nil && cmd.ArgsLenAtDash() < 0 && slices.Contains(args, "--") {
-			return cli.UsageErrorf("repeat --secret for each secret")
+			return cli.UsageErrorf("unexpected argument before --: repeat --secret for each secret")
 		}
 		if err != nil {
 			return StartError{args[0], err}
@@ -112,9 +112,10 @@ func start(path string, args, environ []string, fields []envfile.Variable) error
 	switch {
 	case errors.Is(err, syscall.E2BIG):
 		return fmt.Errorf("the environment is too large for this system, and the largest field is %q (%d bytes): "+
-			"move it to another secret, and read it with 'lockstep secret get'", largest.Name, len(largest.Value))
+			"move that field to another secret, and read it with "+
+			"'lockstep secret get'", largest.Name, len(largest.Value))
 	case errors.Is(err, syscall.ENOEXEC), errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w: check its #! line, or that it was built for this system", err)
+		return fmt.Errorf("%w: check the program's #! line, or that the program was built for this system", err)
 	}
 	return err
 }

@@ -88,7 +88,7 @@ as for 'lockstep secret put'.`,
 		case cmd.Flags().Changed("env-file"):
 			r.Value, err = a.valueOfEnvFile(*envFile, args)
 		case len(args)+len(*remove) == 0:
-			err = cli.UsageErrorf("give FIELD=VALUE, --env-file or --remove")
+			err = cli.UsageErrorf("nothing to change: specify FIELD=VALUE, --env-file or --remove")
 		default:
 			r.Value, err = a.valueOfFields(args)
 		}
@@ -124,10 +124,10 @@ func patched(old, changes []byte, remove []string) ([]byte, error) {
 	maps.Copy(next, set)
 	for _, name := range remove {
 		if set[name] != nil {
-			return nil, cli.UsageErrorf("the field %q is both set and removed", name)
+			return nil, cli.UsageErrorf("the field %q cannot be both set and removed", name)
 		}
 		if all[name] == nil { // The argument may be FIELD=VALUE, so it is not quoted.
-			return nil, fmt.Errorf("--remove names a field that the secret lacks; it has %s", all.names())
+			return nil, fmt.Errorf("--remove specifies a field that does not exist; the secret has %s", all.names())
 		}
 		delete(next, name)
 	}
@@ -150,7 +150,8 @@ secret.`,
 	version := cmd.Flags().Int("version", 0, "the version to copy")
 	fill := func([]string) error {
 		if *version < 1 {
-			return cli.UsageErrorf("give --version N; 'lockstep secret describe NAME' lists the versions")
+			return cli.UsageErrorf("specify the version to restore with --version N; 'lockstep secret describe NAME' " +
+				"lists the versions")
 		}
 		return nil
 	}

@@ -40,20 +40,21 @@ func (a commands) put() *cobra.Command {
 	cmd := &cobra.Command{Use: "put NAME [FIELD=VALUE...]", Short: "Write a new version of a secret",
 		Args: cli.AtLeast("NAME"),
 		Long: `Writes a new version of a secret from the given fields, or from a JSON object on
-standard input or in a file. Fields that you omit are dropped. To keep them, use
-'lockstep secret patch'.
+standard input or in a file. The new version contains only the fields that you
+specify. To keep the secret's other fields, use 'lockstep secret patch'.
 
-  FIELD=TEXT   the text; the shell's history and 'ps' show it
-  FIELD=@FILE  the text of the file; write \@ for a text that begins with @
+  FIELD=TEXT   a literal value, visible in the shell history and in 'ps'
+  FIELD=@FILE  the contents of FILE; use \@ for a value that begins with @
   FIELD=-      standard input (a trailing newline is kept), or a hidden prompt
 
-To report dropped fields, the command tries to read the previous version after
-the write. This read appears in the audit log. With JSON input or --random, the
-read happens only if you run the command at a terminal.
+The command warns you if the new version omits fields that the previous version
+had. To find these fields, it tries to read the previous version, so the audit
+log shows a read after the write. With JSON input or --random, this check runs
+only at a terminal.
 
 If you omit --key, an existing secret is encrypted under the same key as before.
 A new secret is encrypted under alias/kv/MOUNT if that alias exists, and
-otherwise the managed key alias/aws/kv.`,
+otherwise under the managed key alias/aws/kv.`,
 		Example: `  lockstep secret put kv/shop/db user=shop password=- ca=@ca.pem
   lockstep secret put kv/shop/db --in db.json
   lockstep secret put kv/shop/db --env-file .env
@@ -283,7 +284,7 @@ func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error
 		}
 		answer, err := a.Ask(destroyWarning + "\nType the secret's name to continue: ")
 		if err == nil && answer != args[0] {
-			err = errors.New("nothing was destroyed")
+			err = errors.New("the name that you typed does not match, so nothing was destroyed")
 		}
 		return err
 	}

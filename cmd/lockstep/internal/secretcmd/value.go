@@ -25,7 +25,7 @@ import (
 // readValue reads a secret's value as JSON.
 func (a commands) readValue(file string) (kms.Sensitive, error) {
 	if file == "" && a.CanAsk() {
-		fmt.Fprintln(a.Err, "Type a JSON object and then Ctrl-D. Or press Ctrl-C, and give FIELD=VALUE instead.")
+		fmt.Fprintln(a.Err, "Type a JSON object and then Ctrl-D. Or press Ctrl-C, and specify FIELD=VALUE instead.")
 	}
 	value, err := a.ReadText(file)
 	if err != nil {
@@ -83,12 +83,12 @@ func (a commands) fieldValue(name, given string) (string, error) {
 	case !isFile && given != "-":
 		return given, nil
 	case file == "":
-		return "", errors.New(`@ names no file; write \@ for a value that begins with @`)
+		return "", errors.New(`@ must be followed by a file name; use \@ for a value that begins with @`)
 	}
 	raw, err := a.readField(name, file)
 	defer clear(raw)
 	if e, ok := errors.AsType[*fs.PathError](err); ok { // The path may be a password that begins with @.
-		return "", fmt.Errorf(`the file after @ cannot be read (%w); write \@ for a value that begins with @`, e.Err)
+		return "", fmt.Errorf(`the file after @ cannot be read (%w); use \@ for a value that begins with @`, e.Err)
 	} else if err != nil {
 		return "", err
 	}
@@ -175,7 +175,8 @@ func (a commands) render(answer *kms.GetSecretAnswer, field *string, asEnv bool)
 	case asEnv:
 		file, err := envfile.Format(answer.Value)
 		if err != nil {
-			return nil, fmt.Errorf("%w; read it with --field, or change it with 'lockstep secret patch'", err)
+			return nil, fmt.Errorf("%w; read the secret with --field instead, or change it with 'lockstep "+
+				"secret patch'", err)
 		}
 		return file, nil
 	case field != nil:

@@ -69,7 +69,8 @@ func (v *volume) isBound(ctx context.Context, h *header, arn string) (bool, erro
 		if t.KeyID == arn {
 			return true, nil
 		}
-		other = fmt.Errorf("%s is bound to %s: 'lockstep volume rotate --key' moves it to another key", v.path, t.KeyID)
+		other = fmt.Errorf("%s is already protected by the key %s: to switch to another key, use 'lockstep volume "+
+			"rotate --key'", v.path, t.KeyID)
 	}
 	return false, other
 }
@@ -106,9 +107,10 @@ func (v *volume) addBinding(ctx context.Context, next *dataKey, keyFile string) 
 		return err
 	} else if !fits {
 		if keyFile != "" && bytes.HasSuffix(existing, []byte("\n")) {
-			return fmt.Errorf("the key file does not open %s; its final newline counts as a part of the key", v.path)
+			return fmt.Errorf("the key file does not open %s; note that the file's final newline counts as "+
+				"part of the key", v.path)
 		}
-		return fmt.Errorf("the passphrase does not open %s, which was not changed", v.path)
+		return fmt.Errorf("the passphrase does not open %s; the volume was not changed", v.path)
 	}
 	if err := v.removePlans(); err != nil {
 		return err
@@ -124,7 +126,7 @@ func (v *volume) addBinding(ctx context.Context, next *dataKey, keyFile string) 
 	}
 	next.slot, next.Keyslots = slot, []string{slot}
 	if _, err := v.addDataKey(ctx, existing, next); err != nil {
-		return fmt.Errorf("binding did not finish; the volume opens as before, so run the command again: %w", err)
+		return fmt.Errorf("binding did not finish; the volume still opens as before. Run the command again: %w", err)
 	}
 	return nil
 }
@@ -172,7 +174,7 @@ func (v *volume) readPassphrase(keyFile string) (secret.Bytes, error) {
 	case err == nil:
 		return nil, fmt.Errorf("a key file can be at most %d MiB", maxKeyFileBytes>>20)
 	case errors.Is(err, io.EOF):
-		return nil, errors.New("no passphrase was given: type it at a terminal, or name a file with --key-file")
+		return nil, errors.New("no passphrase was given: type it at a terminal, or specify a file with --key-file")
 	case !errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, err
 	}

@@ -146,7 +146,8 @@ func (d *device) checkFormattable(overwrite bool) error {
 	case err != nil:
 		return err
 	case size <= headerSize:
-		return fmt.Errorf("%s is too small: it has %d bytes, and the header alone takes %d MiB", d.path, size, headerSize>>20)
+		return fmt.Errorf("%s is too small: it has %d bytes, but the header alone "+
+			"takes %d MiB", d.path, size, headerSize>>20)
 	case overwrite:
 		return nil
 	}
@@ -162,7 +163,7 @@ func (d *device) checkFormattable(overwrite bool) error {
 		if bytes.Count(block[:n], []byte{0}) != n {
 			what := "holds data"
 			if bytes.HasPrefix(block, []byte("LUKS\xba\xbe")) {
-				what = "is already an encrypted volume ('lockstep volume bind' adds a key to one)"
+				what = "is already an encrypted volume (to add a Lockstep key to it, use 'lockstep volume bind')"
 			}
 			return fmt.Errorf("%s %s, and was not changed; --overwrite would destroy its contents permanently",
 				d.path, what)
@@ -187,7 +188,8 @@ func (d *device) acquireLock() error {
 	}
 	if err := platform.LockFile(f); err != nil {
 		f.Close()
-		return fmt.Errorf("%s is being rotated, bound or formatted: %w", d.path, err)
+		return fmt.Errorf("%s is locked by another 'volume rotate', 'volume bind' or 'volume "+
+			"format' command: %w", d.path, err)
 	}
 	d.lock = f
 	return nil

@@ -50,7 +50,7 @@ type header struct {
 func parseMetadata(metadata []byte) (*header, error) {
 	var area struct{ Keyslots, Tokens map[string]json.RawMessage }
 	if err := json.Unmarshal(metadata, &area); err != nil || len(area.Tokens) > maxSlots {
-		return nil, errors.New("its LUKS2 metadata cannot be read")
+		return nil, errors.New("the device's LUKS2 metadata cannot be read")
 	}
 	h := &header{slots: slices.Sorted(maps.Keys(area.Keyslots)), allTokens: len(area.Tokens)}
 	for _, id := range slices.Sorted(maps.Keys(area.Tokens)) {

@@ -54,7 +54,7 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	}
 	slot, ok := h.freeSlot()
 	if !ok {
-		return nil, fmt.Errorf("all %d key slots of %s are in use, and a rotation needs a free one", maxSlots, v.path)
+		return nil, fmt.Errorf("all %d key slots of %s are in use, but a rotation needs a free slot", maxSlots, v.path)
 	}
 	next, err := v.generate(ctx, cmp.Or(key, old.KeyID), h.uuid, slot)
 	if err != nil {

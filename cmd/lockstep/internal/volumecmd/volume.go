@@ -139,7 +139,7 @@ func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (
 	}
 	// cryptsetup refuses to format a block device that is in use, but it would format an image file that is in use.
 	if name, err := v.mappedName(); err != nil || name != "" {
-		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was not changed", v.path, mapperDir, name))
+		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, so it was not changed", v.path, mapperDir, name))
 	}
 	args := []string{"luksFormat", v.path, "--batch-mode", "--type=luks2", "--cipher=aes-xts-plain64", "--key-size=512",
 		"--key-file=-", "--key-slot=" + k.slot, "--uuid=" + uuid, "--label=" + labelPrefix + cmp.Or(name, uuid)}
