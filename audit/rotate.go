@@ -212,7 +212,7 @@ func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 	}
 	first, last, err := rangeOf(path)
 	if err != nil {
-		s.options.Logger.Error("an old audit file cannot be read; it is removed", "file", path, "error", err)
+		s.options.Logger.Error("an old audit file cannot be read; removing it anyway", "file", path, "error", err)
 		if behind, _, err := rangeOf(next); err == nil && behind.Seq > 0 {
 			last.Seq, last.Hash = behind.Seq-1, behind.Prev
 		}

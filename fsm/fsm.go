@@ -114,7 +114,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 func (f *FSM) apply(index uint64, data []byte) (any, error) {
 	s := f.state
 	if index <= s.index {
-		return nil, fmt.Errorf("fsm: log entry %d follows %d, which is applied", index, s.index)
+		return nil, fmt.Errorf("fsm: log entry %d is out of order: entry %d has already been applied", index, s.index)
 	}
 	c, err := DecodeCommand(data)
 	if err != nil {

@@ -73,7 +73,7 @@ func (c Config) Encode() ([]byte, error) {
 // because that needs the root key. The error is CodeUnavailable with reason "seal_config".
 func DecodeConfig(body []byte) (Config, error) {
 	if len(body) > maxConfigSize {
-		return Config{}, errConfig("it is %d bytes long", len(body))
+		return Config{}, errConfig("it is too large (%d bytes)", len(body))
 	}
 	var c Config
 	if err := configDecoder.Unmarshal(body, &c); err != nil {
@@ -102,7 +102,7 @@ func (c Config) validate() error {
 	case checkSplit(int(c.Threshold), int(c.Shares), true) != nil:
 		return errConfig("a threshold of %d with %d shares is not valid", c.Threshold, c.Shares)
 	case len(c.ShareMACs) != int(c.Shares):
-		return errConfig("it knows %d of %d shares", len(c.ShareMACs), c.Shares)
+		return errConfig("it has %d share MACs for %d shares", len(c.ShareMACs), c.Shares)
 	case len(c.WrappedRoot) != wrappedKeySize || len(c.WrappedIndexKey) != wrappedKeySize:
 		return errConfig("a wrapped key has the wrong length")
 	case len(c.Wrappers) > MaxWrappers || slices.ContainsFunc(c.Wrappers, func(w Wrapper) bool { return !w.valid() }):

@@ -57,7 +57,7 @@ func split(key []byte, t, n int) [][]byte {
 	return ys
 }
 
-var errPoints = errors.New("seal: points of a split are missing, zero or repeated")
+var errPoints = errors.New("seal: share numbers are missing, zero or repeated")
 
 // combine recovers the secret from the points (xs[i], ys[i]) and writes it into key. The number of points must equal
 // the threshold, and each y must be as long as key.

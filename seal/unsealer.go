@@ -217,7 +217,7 @@ func (h *shareBuffer) unseal(c Config, allowUnlocked bool) (*Barrier, error) {
 	}
 	key := h.slot(h.threshold)
 	if err := combine(key, h.shareNumbers, ys); err != nil {
-		return nil, errConfig("the shares do not combine")
+		return nil, errConfig("the key shares cannot be combined")
 	}
 	return openBarrier(c, key, allowUnlocked)
 }

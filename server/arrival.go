@@ -43,7 +43,8 @@ func (s *Server) startActivator() {
 			}
 			err := n.service.ActivateArrived(ctx)
 			if err != nil && !failing && ctx.Err() == nil {
-				n.log.Warn("waiting key versions could not be activated, which will be retried", "error", err)
+				n.log.Warn("key versions that were waiting for other sites could not be "+
+					"activated; retrying", "error", err)
 			}
 			failing = err != nil
 		}

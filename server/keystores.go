@@ -74,7 +74,7 @@ func (n *node) renewKeyStores(now time.Time) []warning {
 		err = checkValidity(next.cert.Leaf, now)
 	}
 	if err != nil {
-		return []warning{{text: keyStoreSettings + ": the files have changed and are not used", detail: err.Error()}}
+		return []warning{{text: keyStoreSettings + ": the files have changed but cannot be used", detail: err.Error()}}
 	}
 	n.files.keyStores.Store(next)
 	n.log.Info("the renewed TLS files for key stores were loaded")

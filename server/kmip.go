@@ -107,7 +107,7 @@ func (n *node) renewKMIP(now time.Time) []warning {
 		err = checkReplacement(held.cert.Leaf, next.cert.Leaf, hostOf(n.cfg.APIAddr), now)
 	}
 	if err != nil {
-		return []warning{{text: "kmip_tls: the files have changed and are not used", detail: err.Error()}}
+		return []warning{{text: "kmip_tls: the files have changed but cannot be used", detail: err.Error()}}
 	}
 	n.files.kmip.Store(next)
 	n.useKMIPCertificate()

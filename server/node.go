@@ -158,7 +158,7 @@ func (n *node) bindDirectory(ctx context.Context) {
 				err = n.dir.SetClusterID(hex.EncodeToString(c.ClusterID[:]))
 			}
 			if err != nil {
-				n.log.Error("the data directory could not be bound to the cluster", "error", err)
+				n.log.Error("the cluster's identity could not be saved in the data directory", "error", err)
 			}
 			if err == nil || !transport.Pause(ctx, time.Second) {
 				break

@@ -16,7 +16,7 @@ import (
 
 // ErrRestart is wrapped by the error of Run when the node has set its state aside to join the cluster anew. The caller
 // then calls New and Run again.
-var ErrRestart = errors.New("the node starts again as a new member")
+var ErrRestart = errors.New("the node is restarting as a new member")
 
 // openRejoins lets the node take part in rejoins, and removes its former states when they expire.
 func (s *Server) openRejoins() {
@@ -52,7 +52,7 @@ func (s *Server) openRejoins() {
 				n.recordEvent("FormerStateRemoved", audit.Pair{Key: "path", Value: path})
 			}
 			if err != nil {
-				n.log.Warn("a former state could not be removed", "error", err)
+				n.log.Warn("data that this node saved before a rejoin could not be removed", "error", err)
 			}
 		}
 	})
@@ -86,7 +86,7 @@ func (n *node) Copies() ceremony.Copies {
 	c := n.Keeper.Copies()
 	var err error
 	if c.Former, err = n.rejoins.FormerStates(); err != nil {
-		n.log.Warn("the former states of this node cannot be listed", "error", err)
+		n.log.Warn("the data that this node saved before rejoins cannot be listed", "error", err)
 		c.Trouble = true
 	}
 	return c

@@ -70,7 +70,7 @@ func (n *node) renewPeer(ctx context.Context) (notes []warning) {
 		err = transport.CheckNode(n.cfg.Name, next.cert, next.pool)
 	}
 	if err != nil {
-		say("the files have changed and are not used", err.Error())
+		say("the files have changed but cannot be used", err.Error())
 		return notes
 	}
 	use := &credentials{cert: held.cert, pool: next.pool, cas: next.cas}
@@ -158,7 +158,7 @@ func (n *node) renewSinks() (notes []warning) {
 		}
 		if err != nil {
 			next[i] = held[i]
-			notes = append(notes, warning{text: "audit.sinks: the files have changed and are not used",
+			notes = append(notes, warning{text: "audit.sinks: the files have changed but cannot be used",
 				detail: text + ": " + err.Error()})
 		}
 	}
@@ -176,7 +176,7 @@ func (c *credentials) syslogTLS() *tls.Config {
 }
 
 func apiTLSWarning(err error) warning {
-	return warning{text: "api_tls: the files have changed and are not used", detail: err.Error()}
+	return warning{text: "api_tls: the files have changed but cannot be used", detail: err.Error()}
 }
 
 func (n *node) renewAPI(now time.Time) error {

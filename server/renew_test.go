@@ -28,7 +28,7 @@ func TestRefusedRenewals(t *testing.T) {
 	}{
 		"another key": {func(_ *transport.CA, cfg config.Node) {
 			copyFile(t, cfg.PeerTLS.KeyFile, cfg.APITLS.KeyFile)
-		}, "api_tls: the files have changed and are not used: certificate"},
+		}, "api_tls: the files have changed but cannot be used: certificate"},
 		"expired": {func(ca *transport.CA, cfg config.Node) { issueServer(t, ca, cfg.APITLS, "127.0.0.1", past) },
 			"expired"},
 		"of tomorrow": {func(ca *transport.CA, cfg config.Node) {

@@ -65,7 +65,8 @@ func (a peerUnsealNode) Keys() (*seal.Barrier, []seal.Wrapper) {
 
 func (a peerUnsealNode) Record(ctx context.Context, p transport.Peer, refusal error) error {
 	if refusal != nil {
-		refusal = kms.Errorf(kms.CodeAccessDenied, "%s does not unseal %s: %s.", a.n.cfg.Name, p.Name, kms.PrintableTo(refusal.Error(), 512))
+		refusal = kms.Errorf(kms.CodeAccessDenied, "%s refuses to "+
+			"unseal %s: %s.", a.n.cfg.Name, p.Name, kms.PrintableTo(refusal.Error(), 512))
 	}
 	return a.n.writeRecord(ctx, a.n.newPeerRecord(ctx, p, eventUnsealPeer, audit.Pair{Key: "member", Value: p.Name},
 		audit.Pair{Key: "address", Value: p.PeerAddr}), refusal)

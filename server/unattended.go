@@ -110,7 +110,8 @@ func (n *node) updateOperatorSeal(change func(storage.OperatorSeal) storage.Oper
 	go func() {
 		defer close(done)
 		if err := write(); err != nil {
-			n.log.Error("could not save whether an operator sealed the node; a restart may lose this", "error", err)
+			n.log.Error("could not record on disk whether an operator sealed the node; this status may be lost "+
+				"after a restart", "error", err)
 		}
 	}()
 	return func() {

@@ -46,6 +46,6 @@ func (n *node) writeUsage(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if err := n.service.WriteUsage(ctx); err != nil && kms.CodeOf(err) != kms.CodeSealed && kms.CodeOf(err) != kms.CodeNotInitialized {
-		n.log.Warn("the last use of keys could not be written", "error", err)
+		n.log.Warn("key usage data could not be saved", "error", err)
 	}
 }

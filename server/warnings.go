@@ -51,7 +51,8 @@ func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 			": 'lockstep operator open-item list'")
 	}
 	if sites := n.cluster.Uncompared(); len(sites) > 0 {
-		all.add(wire.WarningNotCompared, "a merge below level 5 may have omitted changes; at level 5, run '"+
+		all.add(wire.WarningNotCompared, "a merge below level 5 of the data format may have omitted changes; once "+
+			"the cluster is at level 5, run '"+
 			sitename.Rejoin(sites[0])+"'")
 	}
 	return append(all, n.watch.current()...)

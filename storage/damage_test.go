@@ -56,7 +56,7 @@ func TestTermOfTheWrongSizeIsCorrupt(t *testing.T) {
 	l := openRig(t)
 	must(t, l.Set([]byte("CurrentTerm"), make([]byte, 9)))
 	_, err := l.GetUint64([]byte("CurrentTerm"))
-	wantErrorText(t, err, "is no number")
+	wantErrorText(t, err, "is not a number")
 }
 
 func TestUnreadableSnapshotMetadataIsRefused(t *testing.T) {

@@ -262,7 +262,7 @@ func parseNode(b []byte) (nodeIdentity, error) {
 		return nodeIdentity{}, fmt.Errorf("format %d is not known", n.Format)
 	}
 	if len(n.NodeID) != 32 || !validHex(n.NodeID) || !validHex(n.ClusterID) {
-		return nodeIdentity{}, errors.New("a damaged node or cluster ID")
+		return nodeIdentity{}, errors.New("the node ID or cluster ID is damaged")
 	}
 	return n, nil
 }

@@ -205,7 +205,7 @@ func TestFsck(t *testing.T) {
 				return b.Delete([]byte{0, 0, 0, 0, 0, 0, 0, 9})
 			})
 		}},
-		{name: "a key that is no index", want: "not an index", damage: func(t *testing.T, path string) {
+		{name: "a key that is no index", want: "not a valid log index", damage: func(t *testing.T, path string) {
 			tamper(t, filepath.Join(path, raftDir), "logs", func(b *bbolt.Bucket) error { return b.Put([]byte("x"), nil) })
 		}},
 		{name: "a damaged snapshot", want: "SHA-256", damage: func(t *testing.T, path string) {

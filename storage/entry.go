@@ -94,7 +94,7 @@ func checksumValue(key, value []byte) []byte {
 func verifyValue(key, sealed []byte) ([]byte, error) {
 	n := len(sealed) - crcSize
 	if n < 0 || binary.BigEndian.Uint32(sealed[n:]) != valueCRC(key, sealed[:n]) {
-		return nil, &CorruptError{Detail: "the checksum of the stable value " + string(key) + " does not fit"}
+		return nil, &CorruptError{Detail: "the checksum of the stable value " + string(key) + " does not match"}
 	}
 	return sealed[:n], nil
 }

@@ -138,7 +138,7 @@ func (l *LogStore) Close() error {
 	busy := len(l.inflight) > 0
 	l.mu.Unlock()
 	if busy {
-		return fmt.Errorf("%w: %s is left open", ErrDiskHung, l.path)
+		return fmt.Errorf("%w: %s could not be closed", ErrDiskHung, l.path)
 	}
 	return recoverBolt(l.bolt.Close)
 }
@@ -196,7 +196,8 @@ func (l *LogStore) noteSpace(free uint64, err error) {
 	case err != nil:
 		l.options.Logger.Warn("the free disk space cannot be determined", "error", err)
 	case l.lowSpaceErr == nil && free < mark:
-		l.lowSpaceErr = fmt.Errorf("%w: %d bytes for %s, below the minimum of %d", ErrDiskLow, free, l.path, mark)
+		l.lowSpaceErr = fmt.Errorf("%w: %d bytes are free for %s, below the "+
+			"minimum of %d", ErrDiskLow, free, l.path, mark)
 		l.signal()
 	case l.lowSpaceErr != nil && free >= mark+mark/4:
 		l.lowSpaceErr = nil

@@ -424,7 +424,7 @@ func (l *LogStore) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, &CorruptError{Detail: "the stable value " + string(key) + " is no number"}
+		return 0, &CorruptError{Detail: "the stable value " + string(key) + " is not a number"}
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

@@ -49,7 +49,7 @@ func (l *LogStore) BirthTime() (int64, error) {
 func fileBirthTime(path string) (int64, error) {
 	born, err := platform.CreationTime(path)
 	if err != nil {
-		return 0, fmt.Errorf("looking at %s: %w", path, err)
+		return 0, fmt.Errorf("reading the creation time of %s: %w", path, err)
 	}
 	return born, nil
 }

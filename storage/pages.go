@@ -139,7 +139,7 @@ func openBolt(r io.ReaderAt, size int64) (*boltFile, error) {
 		return nil, err
 	}
 	if m.pages < 3 || m.pages > uint64(size/m.pageSize) {
-		return nil, corruptf("it has %d pages, and the file has room for %d", m.pages, size/m.pageSize)
+		return nil, corruptf("its page count of %d is invalid (the file has room for %d)", m.pages, size/m.pageSize)
 	}
 	f := &boltFile{ReaderAt: r, boltMeta: m, used: make([]bool, m.pages)}
 	f.used[0], f.used[1] = true, true
@@ -153,7 +153,7 @@ func (f *boltFile) page(id uint64) (*page, error) {
 		p.head = make([]byte, f.pageSize)
 	}
 	if id >= f.pages {
-		return nil, corruptf("%s: there is none", p.name)
+		return nil, corruptf("%s: the page does not exist", p.name)
 	}
 	p.at = int64(id) * f.pageSize
 	if _, err := f.ReadAt(p.head, p.at); err != nil {
@@ -163,7 +163,7 @@ func (f *boltFile) page(id uint64) (*page, error) {
 	overflow := uint64(nativeEndian.Uint32(p.head[12:]))
 	switch {
 	case nativeEndian.Uint64(p.head) != id:
-		return nil, corruptf("%s: it says that it is page %d", p.name, nativeEndian.Uint64(p.head))
+		return nil, corruptf("%s: its header has the wrong page number, %d", p.name, nativeEndian.Uint64(p.head))
 	case overflow >= f.pages-id:
 		return nil, corruptf("%s: it is longer than the file", p.name)
 	}
@@ -188,7 +188,7 @@ func (p *page) bytes(at, n int64) ([]byte, error) {
 // read copies n bytes of the page, reusing b if it is large enough.
 func (p *page) read(b []byte, at, n int64) ([]byte, error) {
 	if at+n > p.size {
-		return nil, corruptf("%s: an element ends behind it", p.name)
+		return nil, corruptf("%s: an element extends past the end of the page", p.name)
 	}
 	if at+n <= int64(len(p.head)) {
 		return append(b[:0], p.head[at:at+n]...), nil
@@ -239,7 +239,7 @@ func (p *page) forEachElement(low, high []byte, do func(element) error) error {
 		}
 		e.at = end + int64(length)
 		if end = e.at + e.n; end > p.size {
-			return corruptf("%s: element %d ends behind it", p.name, i)
+			return corruptf("%s: element %d extends past the end of the page", p.name, i)
 		}
 		if err := do(e); err != nil {
 			return err

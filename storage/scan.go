@@ -76,7 +76,7 @@ func scanPages(r io.ReaderAt, size int64, entry func(index uint64, e element) er
 				}
 				return err
 			case len(e.key) != 8:
-				return corruptf("%s: a key that is not an index", e.page.name)
+				return corruptf("%s: a key is not a valid log index", e.page.name)
 			}
 			index := binary.BigEndian.Uint64(e.key)
 			if found, err = extendSpans(found, index); err != nil || entry == nil {
@@ -87,7 +87,7 @@ func scanPages(r io.ReaderAt, size int64, entry func(index uint64, e element) er
 	})
 	// Both buckets are created in one transaction.
 	if err == nil && len(names) > 0 && !slices.Equal(names, []string{"conf", "logs"}) {
-		err = corruptf("it has the buckets %q", names)
+		err = corruptf("it has an unexpected set of buckets: %q", names)
 	}
 	if err == nil {
 		err = f.checkFreelist()

@@ -303,7 +303,7 @@ func (c *logCopy) finish() error {
 			return err
 		}
 		if got != want { // This happens after a snapshot was installed, until the older entries are deleted.
-			return fmt.Errorf("%w: it ends at entry %d and the copy at %d", errChanged, want, got)
+			return fmt.Errorf("%w: the log ends at entry %d, but the copy ends at %d", errChanged, want, got)
 		}
 	}
 	if err := c.copyStableValues(); err != nil {

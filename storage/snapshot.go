@@ -293,7 +293,7 @@ func (k *snapshotSink) Write(b []byte) (int, error) {
 	if k.sizeAtLastCheck == 0 || k.size-k.sizeAtLastCheck >= spaceCheckInterval {
 		free, err := k.store.freeSpace(k.file.Name())
 		if err == nil && free < k.store.lowWater+spaceCheckInterval {
-			return 0, fmt.Errorf("%w for a snapshot: %d bytes", ErrDiskLow, free)
+			return 0, fmt.Errorf("%w for a snapshot: only %d bytes are free", ErrDiskLow, free)
 		}
 		k.sizeAtLastCheck = max(k.size, 1)
 	}

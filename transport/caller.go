@@ -27,7 +27,7 @@ func (t *Transport) CallPeer(ctx context.Context, name, method string, payload [
 	answer, err := t.intercept(ctx, name, method, payload, accept)
 	var failed *CallError
 	if errors.As(err, &failed) {
-		return nil, &CallError{Sent: failed.Sent, Err: fmt.Errorf("call %s of node %s: %w", method, name, failed.Err)}
+		return nil, &CallError{Sent: failed.Sent, Err: fmt.Errorf("call %s to node %s: %w", method, name, failed.Err)}
 	}
 	return answer, err
 }
@@ -52,7 +52,7 @@ func (t *Transport) call(ctx context.Context, name, method string, payload []byt
 	notSent := func(err error) ([]byte, error) { return nil, &CallError{Err: err} }
 	switch {
 	case method == "" || len(method) > maxMethod:
-		return notSent(fmt.Errorf("a method name has 1 to %d bytes", maxMethod))
+		return notSent(fmt.Errorf("a method name must have 1 to %d bytes", maxMethod))
 	case len(payload) > t.cfg.MaxFrame:
 		return notSent(ErrTooLarge)
 	case ctx.Err() != nil:

@@ -295,7 +295,8 @@ func (ca *CA) Renew(old *x509.Certificate, v Validity) (*x509.Certificate, error
 		template.NotAfter = parent.NotAfter
 	}
 	if !template.NotAfter.After(time.Now()) {
-		return nil, fmt.Errorf("the CA has expired on %s: renew its own certificate first", parent.NotAfter.UTC().Format(time.DateOnly))
+		return nil, fmt.Errorf("the CA has expired on %s: renew the CA "+
+			"certificate first", parent.NotAfter.UTC().Format(time.DateOnly))
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, old.PublicKey, ca.key)
 	if err != nil {
@@ -320,7 +321,7 @@ func AddHosts(template *x509.Certificate, hosts []string) error {
 				template.DNSNames = append(template.DNSNames, host)
 			}
 		default:
-			return fmt.Errorf("%q is neither a host name nor an IP address (give no port)", host)
+			return fmt.Errorf("%q is neither a host name nor an IP address (omit the port)", host)
 		}
 	}
 	return nil

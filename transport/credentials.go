@@ -33,7 +33,7 @@ func CheckNode(name string, cert tls.Certificate, cas *x509.CertPool) error {
 
 func parseChain(chain [][]byte) ([]*x509.Certificate, error) {
 	if len(chain) == 0 {
-		return nil, errors.New("there is none")
+		return nil, errors.New("no certificate was provided")
 	}
 	certs := make([]*x509.Certificate, len(chain))
 	for i, der := range chain {

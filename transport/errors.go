@@ -24,7 +24,7 @@ var (
 	ErrUnreachable  = errors.New("transport: peer unreachable")
 	ErrDisconnected = errors.New("transport: connection lost before the response")
 	ErrTooLarge     = errors.New("transport: payload over the frame limit")
-	ErrRaftCut      = errors.New("transport: raft traffic is cut on this node")
+	ErrRaftCut      = errors.New("transport: raft traffic is blocked on this node")
 )
 
 // RemoteError is an error response from a peer.

@@ -67,7 +67,8 @@ func NewGossip(t *Transport, cfg GossipConfig) (*Gossip, error) {
 	own := gossipMeta{addr: cfg.Advertise, user: cfg.Meta}
 	switch {
 	case cfg.Name != t.cfg.Name:
-		return nil, fmt.Errorf("gossip: the node is %q, not %q", t.cfg.Name, cfg.Name)
+		return nil, fmt.Errorf("gossip: the transport's node name %q differs from the "+
+			"configured name %q", t.cfg.Name, cfg.Name)
 	case len(cfg.Meta) > maxMemberMeta:
 		return nil, fmt.Errorf("gossip: meta is over %d bytes", maxMemberMeta)
 	}
@@ -80,7 +81,7 @@ func NewGossip(t *Transport, cfg GossipConfig) (*Gossip, error) {
 	g := &Gossip{cfg: cfg, log: cfg.Logger, up: map[string]Member{}, seeds: map[string]string{}}
 	g.net = newGossipNet(t, g.addressOf)
 	if !t.gossip.CompareAndSwap(nil, g.net) {
-		return nil, errors.New("gossip: the transport has one already")
+		return nil, errors.New("gossip: already started on this transport")
 	}
 	list, err := memberlist.Create(g.listConfig(own.encode()))
 	if err != nil {

@@ -69,7 +69,7 @@ func (n *gossipNet) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.ParseIP(placeholderIP).To4(), placeholderPort, nil
 }
 
-var errNameless = errors.New("gossip: a node without a name")
+var errNameless = errors.New("gossip: the destination node has no name")
 
 // WriteTo always fails. memberlist is configured with node names, so it calls WriteToAddress instead.
 func (n *gossipNet) WriteTo([]byte, string) (time.Time, error) { return time.Time{}, errNameless }
@@ -129,7 +129,7 @@ func (n *gossipNet) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 		return time.Time{}, errNameless
 	}
 	if len(b) > math.MaxUint16 {
-		return time.Time{}, fmt.Errorf("gossip: a packet of %d bytes", len(b))
+		return time.Time{}, fmt.Errorf("gossip: a packet of %d bytes is too large", len(b))
 	}
 	packet := binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(b)), uint16(len(b)))
 	packet = append(packet, b...)

@@ -43,7 +43,7 @@ const (
 
 var (
 	errHelloFormat = errors.New("malformed hello")
-	errHelloText   = fmt.Errorf("hello: a text is over %d bytes or not printable ASCII", maxHelloText)
+	errHelloText   = fmt.Errorf("hello: a text field is longer than %d bytes or is not printable ASCII", maxHelloText)
 )
 
 // The extensions, as bits of Hello.Extensions.
@@ -230,11 +230,11 @@ func checkPeer(p Peer, certName, ownName string, check func(Peer) error) error {
 	case p.Protocol != ProtocolVersion:
 		return refuse("protocol %d is not supported; this node uses protocol %d", p.Protocol, ProtocolVersion)
 	case p.Name != certName:
-		return refuse("the hello says node %q but the certificate names node %q", p.Name, certName)
+		return refuse("the handshake is from node %q, but the certificate names node %q", p.Name, certName)
 	case p.Name == ownName:
-		return refuse("%q is the name of the node itself", p.Name)
+		return refuse("both ends of the connection have the node name %q", p.Name)
 	case p.NodeID == "":
-		return refuse("the hello has no node ID")
+		return refuse("the handshake has no node ID")
 	case check == nil:
 		return nil
 	}

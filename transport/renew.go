@@ -50,7 +50,7 @@ func (c *credentials) client(name string, channel Channel) *tls.Config {
 				return err
 			}
 			if name != "" && found != name {
-				return fmt.Errorf("the peer's certificate names node %q", found)
+				return fmt.Errorf("the peer's certificate names node %q, which is not the expected node", found)
 			}
 			return nil
 		},
@@ -78,7 +78,7 @@ func (t *Transport) closeIfRenewed(s *stream, shown *credentials) error {
 		return nil
 	}
 	_ = s.Close()
-	return errors.New("this node's certificate was renewed meanwhile")
+	return errors.New("this node's certificate was renewed while the connection was being set up")
 }
 
 func sameChain(a, b tls.Certificate) bool {

@@ -54,7 +54,7 @@ func readAnchors(c *chain.Checkpoint) (map[string][]*anchor, error) {
 			a.former = true
 			all[a.Node] = append(all[a.Node], a)
 		case current[a.Node] != nil:
-			return nil, fmt.Errorf("the checkpoint names node %q twice", a.Node)
+			return nil, fmt.Errorf("the checkpoint lists node %q twice", a.Node)
 		default:
 			current[a.Node] = a
 		}
@@ -207,7 +207,7 @@ func (n *node) readAnchorFound(r *record, e *anchorFoundEvent) {
 		}
 	case e.Missing > 0:
 		first := e.Seq - min(e.Missing, e.Seq) + 1
-		n.fail(r.place, first, "", "%s: the node had signed them at %s, and did not find them when it started",
+		n.fail(r.place, first, "", "%s: the node had signed them at %s, but did not find them when it started",
 			missing(first, e.Seq), stamp(fromMillis(e.Time)))
 	case !n.reported(n.wrongHead != "" || n.brokenAt == e.Seq+1):
 		n.fail(r.place, e.Seq, "", "record %d is not the one that the node signed at %s: the log was truncated or "+

@@ -222,7 +222,7 @@ func (n *node) objection(g *gap, c *claim) string {
 	case c.disputes > 0:
 		return fmt.Sprintf("record %d was altered, because the gap notice has a different hash for it", c.disputes)
 	case g.denied && isFile(c.sink):
-		return "the node had signed them, and did not find them when it started"
+		return "the node had signed them, but did not find them when it started"
 	case c.lapsed, !c.signed && (g.checkpointed || g == n.prefix && len(n.anchors) > 0 && isFile(c.sink)):
 		return fmt.Sprintf("record %d accounts for the gap, but no signature covers it", c.seq)
 	case c.offline && isFile(c.sink) && (g.anchored || g == n.prefix):
@@ -296,7 +296,7 @@ func (n *node) failGap(g *gap, absent []Range, objection string) {
 	case objection != "":
 		objection = ": " + objection
 	case g.denied:
-		objection = ": the node had signed them, and did not find them when it started"
+		objection = ": the node had signed them, but did not find them when it started"
 	case g == n.prefix:
 		objection = " at the beginning: add the earlier files, or use --partial if you left them out"
 	}

@@ -148,7 +148,7 @@ func (n *node) link(r *record) bool {
 	switch {
 	case r.seq() == next && r.link.Prev == prev:
 	case r.link.Prev == prev:
-		n.fail(r.place, next, r.id, "the record was altered: its number is %d", r.seq())
+		n.fail(r.place, next, r.id, "the record was altered: its number is %d, which is out of sequence", r.seq())
 		r.link.Seq, n.brokenAt = next, next
 	case r.seq() > next:
 		n.addGap(r, next, prev)
@@ -272,7 +272,7 @@ func (n *node) readEvent(r *record) {
 func (n *node) readStart(r *record, e *startedEvent) {
 	if e.PreviousSeq != r.seq()-1 || chain.Hash(e.PreviousHash) != r.link.Prev {
 		if !n.reported(n.brokenAt == r.seq()) {
-			n.failAt(r, "the record was altered: its details contradict its position")
+			n.failAt(r, "the record was altered: its details contradict its position in the hash chain")
 		}
 		return
 	}

@@ -26,7 +26,7 @@ type Refusal struct{ Code, Description string }
 
 // Error returns the refusal for a log, quoted and truncated.
 func (r *Refusal) Error() string {
-	return fmt.Sprintf("the issuer says %+.40q: %+.190q", r.Code, r.Description)
+	return fmt.Sprintf("the issuer returned the error %+.40q: %+.190q", r.Code, r.Description)
 }
 
 // Authorization returns the issuer's authorization endpoint, where a browser signs in, and the scope to request. That

@@ -130,7 +130,7 @@ func (v *Verifier) checkRedirect(request *http.Request, via []*http.Request) err
 		return fmt.Errorf("oidc: more than %d redirects", maxRedirects)
 	}
 	if request.URL.Scheme != via[0].URL.Scheme || request.URL.Host != via[0].URL.Host {
-		return errors.New("oidc: redirect to another host")
+		return errors.New("oidc: a redirect to another host is not allowed")
 	}
 	if _, err := parseURL(request.URL.String(), v.allowLoopbackHTTP); err != nil {
 		return fmt.Errorf("oidc: the redirect %w", err)

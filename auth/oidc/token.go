@@ -238,7 +238,7 @@ func (t *token) readStrings(c *Claims) error {
 		}
 		if !c.flatten(name, value) {
 			return fail(Malformed, nil,
-				"The token has too many claims, a name that is too long, or two claims with the same name.")
+				"The token has too many claims, a claim name that is too long, or two claims with the same name.")
 		}
 	}
 	return nil

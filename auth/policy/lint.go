@@ -114,7 +114,7 @@ func (l *linter) checkPrincipal(m *jsonField, conditional bool) {
 	if callers := l.values(m); len(m.value.fields) == 1 && m.value.fields[0].name == "Service" &&
 		!slices.ContainsFunc(callers, l.canCall) {
 		l.warn(callers[0].offset,
-			"AWS services do not call Lockstep: the statement can never apply. Name users, roles or accounts.")
+			"AWS services do not call Lockstep: the statement can never apply. Specify users, roles or accounts.")
 	}
 	for _, v := range l.values(m) {
 		switch open := l.doc.openTrust(&l.doc.statements[l.statementIndex], v.text); {
@@ -125,7 +125,8 @@ func (l *linter) checkPrincipal(m *jsonField, conditional bool) {
 			l.warn(v.offset, "Every identity of this issuer can assume the role. Add a condition on "+
 				quote(issuerOf(v.text)+":sub")+`. If you intend to allow them all, use StringLike with "*".`)
 		case v.text == "*":
-			l.warn(v.offset, "Everyone is allowed without a condition: name the principals, or add a condition such as aws:PrincipalAccount.")
+			l.warn(v.offset, "Everyone is allowed without a condition: specify the principals, or add a condition "+
+				"such as aws:PrincipalAccount.")
 		}
 	}
 }

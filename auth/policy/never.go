@@ -45,8 +45,8 @@ func (l *linter) checkActionResources(actions, resources *jsonField) {
 			l.warn(v.offset, quote(v.text)+wrong)
 		case judged && !canMatchAnyType(v.text, all) && canMatchType(v.text, OnAliases) &&
 			!canMatchType(v.text, OnKeys):
-			l.warn(v.offset, "None of these actions is authorized against an alias: name the key by its ARN, or use "+
-				"\"*\" and a condition on kms:RequestAlias or kms:ResourceAliases.")
+			l.warn(v.offset, "None of these actions is authorized against an alias: specify the key by its ARN, or "+
+				"use \"*\" and a condition on kms:RequestAlias or kms:ResourceAliases.")
 		default:
 			continue
 		}
@@ -145,7 +145,7 @@ func (l *linter) warnAbsentKey(op operator, quantified quantifier, ifExists bool
 	switch {
 	case !always:
 		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the statement can never "+
-			"apply. Remove the condition, and name the callers.")
+			"apply. Remove the condition, and specify the callers.")
 	case l.deny || !op.null && !ifExists:
 		// An Allow statement with Null or IfExists gets no warning, because its author expects that the key can be
 		// absent.

@@ -128,7 +128,7 @@ func (c *compiler) stringValue(m *jsonField) string {
 func (c *compiler) stringValues(m *jsonField) []node {
 	list := m.value.list()
 	if len(list) == 0 {
-		c.fail(m.value.offset, m.name+" is an empty list: name at least one value or leave the element out.")
+		c.fail(m.value.offset, m.name+" is an empty list: specify at least one value or leave the element out.")
 	}
 	for i := range list {
 		if list[i].kind != '"' {
@@ -180,7 +180,7 @@ func (c *compiler) elementOrNegation(n *node, is, isNot string) (*jsonField, boo
 	m, not := n.field(is), n.field(isNot)
 	switch {
 	case m != nil && not != nil:
-		c.fail(max(m.offset, not.offset), "A statement has "+is+" or "+isNot+" but not both.")
+		c.fail(max(m.offset, not.offset), "A statement can have "+is+" or "+isNot+" but not both.")
 	case m == nil && not == nil:
 		c.fail(n.offset, "The statement has neither "+is+" nor "+isNot+".")
 	case not != nil:
@@ -224,7 +224,7 @@ func (c *compiler) action(v *node) pattern {
 	switch {
 	case v.text == "*" && c.kind != TrustPolicy:
 	case !ok:
-		c.fail(v.offset, quote(v.text)+" is not an action: write a service and an operation, as in \"kms:Encrypt\".")
+		c.fail(v.offset, quote(v.text)+" is not an action: specify a service and an operation, as in \"kms:Encrypt\".")
 	case service == "" || strings.ContainsFunc(service, func(r rune) bool { return r != '-' && !isAlphanumeric(r) }):
 		c.fail(v.offset, quote(v.text)+" is not an action: the service before the colon can contain only letters, "+
 			"digits and hyphens.")
@@ -272,7 +272,7 @@ func (c *compiler) resourceElement(s *statement, n *node) {
 // stands for the missing parts.
 func (c *compiler) checkResource(v *node) {
 	if !strings.HasPrefix(v.text, "arn:") || strings.Count(v.text, ":") < 5 && !strings.HasSuffix(v.text, "*") {
-		c.fail(v.offset, quote(v.text)+" is not a resource: write an ARN or \"*\".")
+		c.fail(v.offset, quote(v.text)+" is not a resource: specify an ARN or \"*\".")
 	}
 }
 

@@ -43,11 +43,12 @@ func (c *compiler) principals(m *jsonField) []principal {
 		case "Federated":
 			if c.kind != TrustPolicy {
 				c.fail(t.offset,
-					"A key policy cannot have a Federated principal: name the role that the provider's users assume.")
+					"A key policy cannot have a Federated principal: specify the role that the provider's "+
+						"users assume.")
 			}
 			compile = c.federatedPrincipal
 		case "CanonicalUser":
-			c.fail(t.offset, "CanonicalUser applies only to S3: name the account under \"AWS\".")
+			c.fail(t.offset, "CanonicalUser applies only to S3: specify the account under \"AWS\".")
 		default:
 			c.fail(t.offset, quote(t.name)+" is not a type of principal: the types are AWS, Service and Federated.")
 		}
@@ -104,7 +105,8 @@ func (c *compiler) awsPrincipal(v *node) principal {
 		}
 	}
 	if p.kind == 0 {
-		c.fail(v.offset, quote(v.text)+" is not a principal: name an account, a user, a role or a session of a role by its ARN.")
+		c.fail(v.offset, quote(v.text)+" is not a principal: specify an account, a user, a role or a role "+
+			"session by its ARN.")
 	}
 	return p
 }

@@ -50,7 +50,7 @@ func TestDialThroughProxy(t *testing.T) {
 		{"the same, not listed", "127.0.0.2", "localhost", namesOnly, "", "not listed"},
 		{"an unknown name", "127.0.0.1", "no..name", proxy, "", "list its name"},
 		{"a wrong password", "localhost", "localhost", always("http://u:secret@" + at), "localhost", "password"},
-		{"SOCKS", "localhost", "localhost", always("socks5://u:secret@" + at), "", "write it as"},
+		{"SOCKS", "localhost", "localhost", always("socks5://u:secret@" + at), "", "specify the proxy as"},
 		{"no TLS where it is asked for", "localhost", "localhost", always("https://u:secret@" + at), "", "tls:"},
 	} {
 		reach, _ := ParseReach([]string{c.listed})

@@ -66,7 +66,7 @@ func (r *Reach) Check(ctx context.Context, host string, at netip.AddrPort) error
 	case len(r.hosts)+len(r.networks) > 0 && !slices.ContainsFunc(r.networks, within):
 		return fmt.Errorf("%s, at %s, is %w", host, at, ErrUnlisted)
 	case r.Node != nil && r.Node(ctx, netip.AddrPortFrom(address, at.Port())):
-		return fmt.Errorf("a node of the cluster listens on %s", at)
+		return fmt.Errorf("a node of the cluster listens on %s, so that address is not allowed", at)
 	}
 	return nil
 }

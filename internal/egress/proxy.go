@@ -50,7 +50,7 @@ func (p Proxy) route(address string) (*url.URL, error) {
 	via, err := p(&http.Request{URL: &url.URL{Scheme: "https", Host: address}})
 	// A URL that does not parse comes back as the path of another.
 	if err != nil || via != nil && (via.Scheme != "http" && via.Scheme != "https" || len(via.Path) > 1) {
-		return nil, fmt.Errorf("%w: write it as http[s]://[USER:PASSWORD@]HOST:PORT, with the password "+
+		return nil, fmt.Errorf("%w: specify the proxy as http[s]://[USER:PASSWORD@]HOST:PORT, with the password "+
 			"percent-encoded", ErrProxy)
 	}
 	return via, nil

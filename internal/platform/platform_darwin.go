@@ -16,7 +16,7 @@ func ExcludeFromDumps([]byte) error { return nil }
 
 func undumpable() error {
 	if err := unix.PtraceDenyAttach(); err != nil {
-		return fmt.Errorf("refuse debuggers: %w", err)
+		return fmt.Errorf("cannot block debuggers: %w", err)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func undumpable() error {
 	)
 	how := int32(traceDisable)
 	if _, _, errno := unix.Syscall6(unix.SYS_PROCCTL, pid, uintptr(os.Getpid()), traceCtl, uintptr(unsafe.Pointer(&how)), 0, 0); errno != 0 {
-		return fmt.Errorf("make the process not dumpable: %w", errno)
+		return fmt.Errorf("cannot protect the process from memory dumps: %w", errno)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func ExcludeFromDumps(mem []byte) error { return unix.Madvise(mem, unix.MADV_DON
 // undumpable disables core dumps, and also denies ptrace and /proc/PID/mem to other processes of the same user.
 func undumpable() error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("make the process not dumpable: %w", err)
+		return fmt.Errorf("cannot protect the process from memory dumps: %w", err)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func Lock(mem []byte) error { return unix.Mlock(mem) }
 // Harden disables core dumps and keeps other processes of the same user from reading this process's memory.
 func Harden() error {
 	if err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}); err != nil {
-		return fmt.Errorf("forbid core dumps: %w", err)
+		return fmt.Errorf("cannot disable core dumps: %w", err)
 	}
 	return undumpable()
 }

@@ -22,7 +22,7 @@ type Locked struct {
 // what to do. With allowUnlocked, NewLocked returns the unlocked region instead of that error.
 func NewLocked(n int, allowUnlocked bool) (*Locked, error) {
 	if n <= 0 {
-		return nil, fmt.Errorf("secret: a region of %d bytes was asked for", n)
+		return nil, fmt.Errorf("secret: cannot allocate %d bytes: the size must be positive", n)
 	}
 	mem, err := platform.Map(n)
 	if err != nil {

@@ -124,7 +124,8 @@ func (a *Keeper) run(ctx context.Context) {
 		}
 		wait, err := a.anchor(ctx)
 		if err != nil {
-			a.node.Log.Warn("the head of the audit trail could not be anchored; the next one will cover it", "error", err)
+			a.node.Log.Warn("an audit log checkpoint could not be stored in the cluster; the next checkpoint will "+
+				"cover its records", "error", err)
 		}
 		due.Reset(wait)
 	}

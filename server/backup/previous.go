@@ -63,7 +63,8 @@ func (k *Keeper) liftFence(ctx context.Context, guards []fsm.Guard) {
 	revision := max(guards[0].Revision+1, k.FSM.View().NextRevision(fsm.KindRestore, fsm.FenceID))
 	lifted := fsm.Write{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision, Delete: true, Body: []byte{0}}
 	if _, err := k.write(ctx, "restore.unfenced", guards, lifted); err != nil && kms.CodeOf(err) != kms.CodeConflict {
-		k.Logger.WarnContext(ctx, "new keys and secrets stay refused for a minute after a failed restore", "error", err)
+		k.Logger.WarnContext(ctx, "the restore failed, and creating keys and secrets remains blocked "+
+			"for a minute", "error", err)
 	}
 }
 

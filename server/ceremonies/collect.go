@@ -78,8 +78,8 @@ func (n *Node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 		answer.Warning = fmt.Sprintf("While there is no leader, all holders must use only the address of %s: --addr %s",
 			n.Config.Name, n.Config.APIAddr)
 	} else if n.collectsAlone() && answer.Ticket == "" {
-		answer.Warning = strings.TrimSpace(fmt.Sprintf("Until level %d is finalized, all holders must use only the "+
-			"address of %s. %s",
+		answer.Warning = strings.TrimSpace(fmt.Sprintf("Until the upgrade to level %d is finalized, all holders must "+
+			"use only the address of %s. %s",
 			level.CollectedShares.Level, n.Config.Name, answer.Warning))
 	}
 	return answer, nil

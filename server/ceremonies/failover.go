@@ -32,11 +32,11 @@ func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, begin 
 		return nil, err
 	}
 	if len(q.KeyShares) > seal.MaxShares || len(q.Survivors) > cluster.MaxMembers {
-		return nil, kms.Errorf(kms.CodeValidation, "A failover takes at most %d key shares and %d survivors.",
+		return nil, kms.Errorf(kms.CodeValidation, "A failover accepts at most %d key shares and %d surviving nodes.",
 			seal.MaxShares, cluster.MaxMembers)
 	}
 	if slices.ContainsFunc(q.Survivors, func(name string) bool { return !config.IsName(name) }) {
-		return nil, kms.Errorf(kms.CodeValidation, "The survivors must be specified by node name.")
+		return nil, kms.Errorf(kms.CodeValidation, "The surviving nodes must be specified by name.")
 	}
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()

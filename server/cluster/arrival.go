@@ -169,7 +169,8 @@ func (n *Node) serveStored(ctx context.Context, index uint64) (string, error) {
 		return "", rpc.Errorf(rpc.KindDisk, "%s", why)
 	}
 	if err := n.fsm.Wait(ctx, index); err != nil {
-		return "", rpc.Errorf(rpc.KindCannotConfirm, "node %s has not applied index %d", n.name, index)
+		return "", rpc.Errorf(rpc.KindCannotConfirm, "node %s has not yet applied the changes up to "+
+			"log index %d", n.name, index)
 	}
 	return n.nodeID, n.CheckQuarantine()
 }

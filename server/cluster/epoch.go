@@ -125,7 +125,7 @@ func (n *Node) initEpoch() error {
 // Otherwise the node has been left behind.
 func (n *Node) meetLaterEpoch(epoch uint64, from string) (entered bool) {
 	if _, err := n.enterPledged(epoch); err != nil {
-		n.log.Error("could not save that this node takes part in a failover", "error", err)
+		n.log.Error("could not record on disk that this node is taking part in a failover", "error", err)
 		return false
 	}
 	if began, _ := n.id.cfg.Dir.Epochs(); began >= epoch {
@@ -156,8 +156,8 @@ func (n *Node) epochToJoin(peers map[string]statusAnswer) (epoch uint64, err err
 // consensus.Recover).
 func (n *Node) quarantineOutdated(latest uint64, from string) {
 	if err := n.id.cfg.Dir.SetEpochs(0, latest); err != nil {
-		n.log.Error("could not save that the cluster continued without this node; peers will report it again after a "+
-			"restart", "error",
+		n.log.Error("could not record on disk that the cluster continued without this node; peers will tell the node "+
+			"again after a restart", "error",
 			err)
 	}
 	n.raft.Withdraw()

@@ -142,7 +142,7 @@ func checkSurvivors(q *FailoverRequest, all, survivors []surveyReport) error {
 		for _, r := range all {
 			found = append(found, r.Name+" ("+cmp.Or(r.Unfit, sitename.Or(r.Site, "no site"))+")")
 		}
-		advice := "name the site that has survived"
+		advice := "specify the site that has survived"
 		if q.Site == "" {
 			advice = "see 'lockstep operator recover --help'"
 		}
@@ -152,13 +152,13 @@ func checkSurvivors(q *FailoverRequest, all, survivors []surveyReport) error {
 	for _, r := range survivors {
 		if q.Site == "" && !r.KeepsVotes {
 			return rpc.Errorf(rpc.KindRefused, "node %s runs a release that cannot fail over without a site. Nothing "+
-				"was changed; restart it with this release, and run the command again", r.Name)
+				"was changed; restart that node with this release, and run the command again", r.Name)
 		}
 	}
 	for _, name := range q.Survivors {
 		if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Name == name }) {
-			return rpc.Errorf(rpc.KindRefused, "node %s no longer responds, and would be left behind by the "+
-				"failover. Nothing was changed; run the command again", name)
+			return rpc.Errorf(rpc.KindRefused, "node %s no longer responds, so the failover would exclude it from "+
+				"the cluster. Nothing was changed; run the command again", name)
 		}
 	}
 	return nil
@@ -294,7 +294,7 @@ func (n *Node) serveFailover(ctx context.Context, q epochRequest) (empty, error)
 	n.survivorIDs.Store(&ids)
 	err := n.raft.Continue(n.ctx, q.Term, q.Survivors, func(v *fsm.View) ([]byte, error) {
 		if v.Epoch() >= q.Epoch {
-			return nil, errors.New("the log ended with a restore")
+			return nil, errors.New("the failover cannot continue, because the Raft log ended with a restore")
 		}
 		return fsm.EncodeBatch(v.LogTime(), []fsm.Txn{*membership.Failover(v, q.Epoch, q.Voters, ids)})
 	})

@@ -109,7 +109,7 @@ func (n *Node) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 		return err
 	}
 	if outcomes, _ := answer.([]fsm.Outcome); len(outcomes) != 1 || outcomes[0].Status != fsm.Applied {
-		return fmt.Errorf("the state machine answered %v", answer)
+		return fmt.Errorf("the state machine returned an unexpected result: %v", answer)
 	}
 	return nil
 }

@@ -179,7 +179,8 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if next.Replica && !level.Taken(v, level.Replicas) { // A leader of release 1 would give the replica a vote.
 		if old.NodeID == "" || old.Removed {
 			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
-				"replicas need level %d; 'lockstep operator level' shows what blocks the upgrade", level.Replicas.Level)
+				"replicas need level %d of the data format; 'lockstep operator level' shows what "+
+					"blocks the upgrade", level.Replicas.Level)
 		}
 		// Let an existing member keep its role until the cluster takes the level. Refusing it would block the level,
 		// which the cluster takes only after the member has recorded its new release.

@@ -78,14 +78,14 @@ func (n *Node) replicate(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outco
 	}
 	if err := n.waitView(ctx, outcome.Index); err != nil {
 		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown,
-			"the change was committed at index %d, which this node has not reached", outcome.Index)
+			"the change was committed at log index %d, but this node has not applied it yet", outcome.Index)
 	}
 	// After a failover, another entry may have the index that the old leader named. And a refusal by the new leader
 	// does not show that the old one did not apply an earlier attempt.
 	if v := n.fsm.View(); v.Began() != began && v.FailedOver() {
 		if _, kept := v.Txn(t.ID, t.Request); !kept {
 			return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown,
-				"a failover happened, and the change may have reached only the nodes that were left behind; "+
+				"a failover happened, and the change may have reached only the nodes that the failover excluded; "+
 					"repeat the change")
 		}
 	}

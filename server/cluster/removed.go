@@ -77,7 +77,7 @@ func (n *Node) handleRemovalError(err error) {
 		record, _, _ := membership.Find(v, string(s.Address))
 		if record.NodeID == string(s.ID) && record.NodeID != n.nodeID && !record.Removed &&
 			record.HasKey(v, refused.KeyHash[:]) {
-			n.stopServing("node " + record.Name + " refuses it: " + refused.Message)
+			n.stopServing("node " + record.Name + " rejects this node: " + refused.Message)
 			return
 		}
 	}
@@ -107,7 +107,7 @@ func (n *Node) serveRemovalNotice(_ context.Context, p transport.Peer, q removal
 		return openedAnswer{}, n.errNotMember(p)
 	}
 	if q.NodeID == n.nodeID {
-		n.stopServing("node " + p.Name + " says so")
+		n.stopServing("node " + p.Name + " reported the removal")
 	}
 	return openedAnswer{NodeID: n.nodeID, Sealed: n.cfg.Opened.Sealed()}, nil
 }

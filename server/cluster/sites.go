@@ -319,7 +319,7 @@ func checkSite(v *fsm.View, site string) error {
 	}
 	switch {
 	case site == "" && len(known) > 0:
-		return rpc.Errorf(rpc.KindRefused, "this cluster has named sites (%s); name the one that has survived: "+
+		return rpc.Errorf(rpc.KindRefused, "this cluster has named sites (%s); specify the site that has survived: "+
 			"'lockstep operator site failover SITE'", strings.Join(sortedUnique(known), ", "))
 	case site == "" && !level.Taken(v, level.Sites):
 		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d of the data format, and this cluster has not "+

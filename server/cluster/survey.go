@@ -187,7 +187,7 @@ func (n *Node) errLeaderLives(witness, leader string) error {
 	}
 	advice := "see 'lockstep doctor'"
 	if n.id.cfg.Site != "" {
-		advice = "'lockstep operator site switchover SITE' moves the votes without loss"
+		advice = "'lockstep operator site switchover SITE' changes the voting site without data loss"
 	}
 	return rpc.Errorf(rpc.KindRefused, "node %s %s, so the cluster needs no failover; %s", witness, fact, advice)
 }

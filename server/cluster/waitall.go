@@ -280,7 +280,8 @@ func (n *Node) awaitOpenedLocally(ctx context.Context, index uint64) (openedAnsw
 			return openedAnswer{NodeID: n.nodeID}, nil
 		}
 		if ctx.Err() != nil {
-			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not decrypted index %d",
+			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not yet decrypted the "+
+				"changes up to log index %d",
 				n.name, index), err)
 		}
 		if !n.cfg.Opened.Sealed() && !transport.Pause(ctx, rpc.RetryGap) {

@@ -120,7 +120,7 @@ func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 	switch {
 	case one != nil && !one.terms.Equal(s.Terms):
 		return nil, kms.Errorf(kms.CodeConflict, "Shares are being collected for an operation with different "+
-			"parameters (%s), and your share was not counted. Give the same parameters, or discard those shares: "+
+			"parameters (%s), and your share was not counted. Specify the same parameters, or discard those shares: "+
 			"'lockstep operator cancel-collect %s'.",
 			one.terms, one.id)
 	case one == nil && s.Preview:
@@ -186,7 +186,7 @@ func (c *Collector) begin(s *Submission) (*collection, error) {
 	if alike >= maxOwnCollections || s.Source != "" &&
 		(alike >= maxForeignCollections || ofSource >= maxForeignPerSource) {
 		return nil, kms.Errorf(kms.CodeLimitExceeded, "Shares are being collected for too many ceremonies. Complete "+
-			"or cancel one, or wait until one expires. Alternatively, give a threshold of shares at once, "+
+			"or cancel one, or wait until one expires. Alternatively, submit the required number of shares at once, "+
 			"without --collect.")
 	}
 	mem, err := secret.NewLocked(s.Threshold*shareSlotSize, c.cfg.AllowUnlocked)

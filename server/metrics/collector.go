@@ -235,7 +235,8 @@ var clusterMetrics = []metricDef{
 	gauge("raft_last_log_index", "Index of the last entry in this node's log.", number(func(s *State) uint64 { return s.Raft.LastLog })),
 	gauge("raft_commit_index", "Highest index that this node knows to be committed.",
 		number(func(s *State) uint64 { return s.Raft.Commit })),
-	gauge("raft_applied_index", "Index of the last entry that Raft gave to the state machine.", number(func(s *State) uint64 { return s.Raft.Applied })),
+	gauge("raft_applied_index", "Index of the last entry that Raft passed to the "+
+		"state machine.", number(func(s *State) uint64 { return s.Raft.Applied })),
 	gauge("raft_last_snapshot_index", "Index of the last entry in this node's newest snapshot.", number(func(s *State) uint64 { return s.Raft.LastSnapshot })),
 	gauge("raft_fsm_pending_batches",
 		"Batches of entries queued for the state machine.", number(func(s *State) int { return s.Raft.FSMPending })),
@@ -315,7 +316,8 @@ func sinks(s *State) []Sink        { return s.Audit.Sinks }
 func sinkLabels(k Sink) []string   { return []string{k.Name} }
 
 var workMetrics = []metricDef{
-	gauge("queue_depth", "Requests or entries inside a queue.", each(queues, func(q Queue) float64 { return float64(q.Depth) }, queueLabels), "queue"),
+	gauge("queue_depth", "Number of requests or "+
+		"entries in a queue.", each(queues, func(q Queue) float64 { return float64(q.Depth) }, queueLabels), "queue"),
 	gauge("queue_limit", "Capacity of a queue.", each(queues, func(q Queue) float64 { return float64(q.Limit) }, queueLabels), "queue"),
 	counter("queue_refused_total", "Requests refused because a queue was full.", each(queues, func(q Queue) float64 { return float64(q.Refused) }, queueLabels), "queue"),
 	gauge("memory_limit_bytes",

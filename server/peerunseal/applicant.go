@@ -131,7 +131,7 @@ func (a *Applicant) serveProbe(_ context.Context, _ transport.Peer, message []by
 	return slices.Concat(a.bootID[:], token), nil
 }
 
-var errUnknownTicket = errors.New("another process of the node responds at its address")
+var errUnknownTicket = errors.New("a different process responds at the node's address")
 
 // serveProve decrypts a sponsor's challenge with the TPM. It does so only for applications that this process has made.
 func (a *Applicant) serveProve(ctx context.Context, _ transport.Peer, message []byte) ([]byte, error) {

@@ -32,15 +32,15 @@ const (
 
 // The reasons for which a sponsor refuses. The applicant logs them after the sponsor's name.
 var (
-	errSealed  = errors.New("it is sealed itself")
+	errSealed  = errors.New("the peer is sealed itself")
 	errNoGrant = errors.New("the cluster has no such key for the node")
-	errNotSeen = fmt.Errorf("it has not seen the node unsealed in the last %.0f minutes",
+	errNotSeen = fmt.Errorf("the peer has not seen the node unsealed in the last %.0f minutes",
 		maxSightingAge.Minutes())
 	errWasSealed      = errors.New("the node was sealed while it ran")
 	errOtherDisk      = errors.New("the node has a different data directory than when it was last unsealed")
 	errAddressChanged = errors.New("the node has a different address than when it was last unsealed")
-	errSameBoot       = errors.New("it has already unsealed the node once since the node started")
-	errManyBoots      = fmt.Errorf("it has unsealed the node %d times without seeing it come up", maxBoots)
+	errSameBoot       = errors.New("the peer has already unsealed the node once since the node started")
+	errManyBoots      = fmt.Errorf("the peer has unsealed the node %d times without seeing it come up", maxBoots)
 	errWrongProof     = errors.New("the node did not prove that it has its TPM")
 )
 
@@ -107,7 +107,7 @@ func (s *Sponsor) probe(ctx context.Context, barrier *seal.Barrier, name string)
 		return s.node.Trusted(p)
 	})
 	if err != nil {
-		return now, fmt.Errorf("it cannot call the node back: %s", errorMessage(err))
+		return now, fmt.Errorf("the peer cannot call the node back: %s", errorMessage(err))
 	}
 	var token []byte
 	if now.bootID, token, err = cutID(answer); err != nil {

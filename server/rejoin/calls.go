@@ -135,7 +135,7 @@ func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (
 		}
 	}
 	if damage != nil {
-		n.Logger.Error("a state that this node has set aside cannot be read", "error", damage)
+		n.Logger.Error("data that this node saved before a rejoin cannot be read", "error", damage)
 	}
 	return all, nil
 }

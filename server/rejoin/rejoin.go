@@ -71,7 +71,8 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 	}
 	for _, name := range q.GiveUp {
 		if !slices.ContainsFunc(states, func(s *state) bool { return s.node == name }) {
-			return nil, kms.Errorf(kms.CodeNotFound, "No node called %s was left behind%s.", name, sitename.At(q.Site))
+			return nil, kms.Errorf(kms.CodeNotFound, "No node called %s was left behind%s by a failover "+
+				"or recovery.", name, sitename.At(q.Site))
 		}
 	}
 	r := &run{Node: n, request: q, merge: merge, approve: approve, states: states, files: map[string]*archive.File{}}

@@ -115,13 +115,13 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 	return all
 }
 
-const stepsByHand = "Instead of a rejoin, stop each node that was left behind, move its data directory aside, pass " +
+const stepsByHand = "Instead of a rejoin, stop each node that needs to rejoin, move its data directory aside, pass " +
 	"the directory to 'lockstep operator snapshot merge', and start the node with an empty directory."
 
 func errNothingBehind(v *fsm.View, site string) error {
 	if sites := slices.Sorted(maps.Keys(membership.Unmerged(v, membership.All(v)))); len(sites) > 0 {
-		return kms.Errorf(kms.CodeConflict, "No node of %s is left behind. Specify the returning site: %s, "+
-			"as in '%s'.",
+		return kms.Errorf(kms.CodeConflict, "No node of %s is waiting to rejoin. Specify the returning site: "+
+			"%s, as in '%s'.",
 			sitename.Or(site, "the unnamed site"), strings.Join(sites, " or "), sitename.Rejoin(sites[0]))
 	}
 	if last, _ := v.Restored(); last.Epoch == v.Began() {
@@ -141,7 +141,7 @@ func (s *state) whyUnread() string {
 		return "joined the old site after the sites diverged, and is unknown to this cluster: stop it, and " + byHand
 	}
 	if s.silent == nil {
-		return "has no readable state from before it was left behind: " + byHand
+		return "has no readable state from before the failover or recovery: " + byHand
 	}
 	return describe(s.silent) + ". Then run this again, or " + byHand
 }

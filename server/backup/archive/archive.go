@@ -226,7 +226,7 @@ func Open(r io.ReaderAt, size int64) (*File, error) {
 func openFrame(r io.ReaderAt, size int64) (*File, error) {
 	head, end := make([]byte, len(magic)), make([]byte, 8)
 	if size < int64(len(magic)+trailerSize) {
-		return nil, fmt.Errorf("%w: it has %d bytes", ErrFile, size)
+		return nil, fmt.Errorf("%w: the file is too short (%d bytes)", ErrFile, size)
 	}
 	if _, err := r.ReadAt(head, 0); err != nil {
 		return nil, err
@@ -266,7 +266,7 @@ func openFrame(r io.ReaderAt, size int64) (*File, error) {
 // decodeManifest decodes the manifest in proof, which is a manifest followed by its MAC.
 func decodeManifest(proof []byte) (*Manifest, error) {
 	if len(proof) < sha256.Size || len(proof) > maxManifestSize+sha256.Size {
-		return nil, fmt.Errorf("%w: its manifest has %d bytes", ErrFile, len(proof))
+		return nil, fmt.Errorf("%w: its manifest has an invalid size (%d bytes)", ErrFile, len(proof))
 	}
 	encoded := proof[:len(proof)-sha256.Size]
 	m := new(Manifest)

@@ -22,10 +22,10 @@ func IsBucket(at string) (bool, error) {
 	case strings.HasPrefix(strings.ToLower(at), "s3:"):
 		return false, errors.New("a bucket must have the form s3://BUCKET/PREFIX")
 	case scheme == "gs://":
-		return false, errors.New("gs:// is not supported: write s3://BUCKET/PREFIX, and set AWS_ENDPOINT_URL_S3 to " +
+		return false, errors.New("gs:// is not supported: specify s3://BUCKET/PREFIX, and set AWS_ENDPOINT_URL_S3 to " +
 			"https://storage.googleapis.com")
 	case scheme != "":
-		return false, fmt.Errorf("%s is not supported: give a path, or s3://BUCKET/PREFIX", scheme)
+		return false, fmt.Errorf("%s is not supported: specify a path, or s3://BUCKET/PREFIX", scheme)
 	}
 	return false, nil
 }

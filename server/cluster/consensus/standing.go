@@ -328,7 +328,7 @@ func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
 		}
 	}
 	if err := n.progress.clearDoubt(); err != nil {
-		n.log.Warn("this node has caught up but could not save that to disk", "error", err)
+		n.log.Warn("this node has caught up but could not record its new status on disk", "error", err)
 		return
 	}
 	n.log.Info("this node has caught up with the leader and votes again")

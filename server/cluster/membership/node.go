@@ -88,7 +88,7 @@ func (n Node) Voteless() bool {
 func decodeNode(body []byte) (Node, error) {
 	n, err := rpc.Decode[Node](body)
 	if err != nil || n.Schema != 1 || n.Name == "" || len(n.KeyHash) != 0 && len(n.KeyHash) != sha256.Size {
-		return Node{}, rpc.Errorf(rpc.KindInvalid, "a node record has an unknown form")
+		return Node{}, rpc.Errorf(rpc.KindInvalid, "a node record has an unknown format")
 	}
 	return n, nil
 }

@@ -29,7 +29,7 @@ func (pr *Proposer) forward(leader string, batch []*pendingTxn) {
 	}
 	results, err := pr.cfg.Forward(ctx, leader, wires)
 	if err == nil && len(results) != len(batch) {
-		err = fmt.Errorf("the leader answered %d of %d transactions", len(results), len(batch))
+		err = fmt.Errorf("the leader returned %d results for %d transactions", len(results), len(batch))
 	}
 	if err != nil {
 		pr.failBatch(batch, err, !transport.NeverRan(err) && !isBatchRefusal(err))
@@ -64,7 +64,7 @@ func (pr *Proposer) Serve(ctx context.Context, wires [][]byte) ([]Result, error)
 		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s is not the leader", pr.cfg.Name)
 	}
 	if len(wires) > maxForwardTxns {
-		return nil, rpc.Errorf(rpc.KindTooLarge, "%d transactions in one call", len(wires))
+		return nil, rpc.Errorf(rpc.KindTooLarge, "too many transactions (%d) in one call", len(wires))
 	}
 	results := make([]Result, len(wires))
 	batch := make([]*pendingTxn, len(wires)) // nil where results is already filled in

@@ -107,7 +107,7 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (f
 		return fsm.Outcome{}, rpc.Errorf(rpc.KindTooLarge, "the change is too large for a log entry")
 	}
 	if err != nil {
-		return fsm.Outcome{}, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err)
+		return fsm.Outcome{}, rpc.Errorf(rpc.KindInvalid, "invalid transaction: %v", err)
 	}
 	if !membership || !t.TakesLevel() { // A caller that raises the level has already checked with the nodes.
 		if err := level.AllowWrites(pr.cfg.FSM.View(), t); err != nil {
@@ -262,7 +262,7 @@ func (pr *Proposer) submitBatch(stamp func() int64, batch []*pendingTxn) bool {
 	// once more, which matters because no node can skip a bad log entry.
 	data, err := encode(stamp(), txns)
 	if err != nil {
-		pr.failBatch(batch, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err), false)
+		pr.failBatch(batch, rpc.Errorf(rpc.KindInvalid, "invalid transaction: %v", err), false)
 		return true
 	}
 	pr.noteSent(batch)
@@ -333,7 +333,8 @@ func (pr *Proposer) handleFailure(p *pendingTxn, err error, logged bool) bool {
 	}
 	switch {
 	case p.remote && logged:
-		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the entry may have been logged: %v", err))
+		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change may have been written to the "+
+			"Raft log: %v", err))
 		return false
 	case p.remote && rpc.KindOf(err) == "":
 		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "%v", err))
