@@ -60,9 +60,9 @@ func TestUnsealByPeers(t *testing.T) {
 
 	// All disks, TPMs and certificates together are not enough to unseal.
 	r.powerCut()
-	stays(nodes[1], nodes[2].Name+": it is sealed itself")
+	stays(nodes[1], nodes[2].Name+": the peer is sealed itself")
 	nodes[0].Unseal()
-	stays(nodes[1], nodes[0].Name+": it has not seen the node unsealed")
+	stays(nodes[1], nodes[0].Name+": the peer has not seen the node unsealed")
 	r.c.Unseal()
 	r.decrypts()
 }

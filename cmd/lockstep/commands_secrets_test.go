@@ -66,7 +66,7 @@ func TestSecretsAreRefusedForTheTrueReason(t *testing.T) {
 		{"kv/a a=hunter2\xe4", "", 1, "argument 1 after NAME is not UTF-8"},
 		{"kv/a --random \xe4", "", 1, "--random is not UTF-8"},
 		{"kv/\xe4 a=b", "", 1, "may be Latin-1"},
-		{"kv/a a=@hunter2", "", 1, `write \@`},
+		{"kv/a a=@hunter2", "", 1, `use \@`},
 		{"kv/a a=b hunter2", "", 2, "argument 2 after NAME is not FIELD=VALUE"},
 		{"kv/a a=hunter2 a=b", "", 2, "twice"},
 		{"kv/a a=- b=-", "hunter2", 2, "only one field"},

@@ -183,8 +183,8 @@ func TestFileSlips(t *testing.T) {
 	for args, says := range map[string]string{
 		"alias/app --in $/a --out $/a":            "the same file",
 		"alias/app --in $/a --out $/b":            "the same file",
-		"alias/app $/a":                           "name files with --in and --out",
-		"alias/app -o $/a":                        "--out names the file",
+		"alias/app $/a":                           "specify files with --in and --out",
+		"alias/app -o $/a":                        "output file, use --out",
 		"alias/app -o json":                       "needs --out",
 		"alias/app --in $":                        "is a folder",
 		"alias/app --out $":                       "names the folder",

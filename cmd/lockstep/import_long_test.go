@@ -87,13 +87,13 @@ func TestImportOfRealKeyFiles(t *testing.T) {
 		"three primes": {rsa, `openssl genrsa -primes 3 -out "$F" 2048`, "RSA key with 3 primes"},
 		"1024 bits":    {rsa, `openssl genrsa -out "$F" 1024`, "RSA key of 1024 bits"},
 		"another spec": {rsa, `cp ECC_NIST_P256.pem "$F"`, "private key of key spec ECC_NIST_P256"},
-		"no key":       {rsa, `cp SYMMETRIC_DEFAULT.pem "$F"`, "32 bytes and no private key, and RSA_2048 takes"},
+		"no key":       {rsa, `cp SYMMETRIC_DEFAULT.pem "$F"`, "32 raw bytes, but RSA_2048 requires"},
 		"brainpool":    {p256, `openssl ecparam -genkey -name brainpoolP256r1 -out "$F"`, "curve 1.3.36.3.3.2.8.1.1.7"},
 		"X25519":       {ed, `openssl genpkey -algorithm X25519 -out "$F"`, "an X25519 key"},
 		"cut DER":      {rsa, `openssl pkey -in $K -outform DER | head -c 500 > "$F"`, "truncated"},
 		"SSH public":   {ed, ed25519SSH + `; mv "$F.pub" "$F"`, "the file without .pub"},
 		"RFC 4716":     {ed, ed25519SSH + `; ssh-keygen -e -f "$F.pub" > "$F"`, "a public key"},
-		"certificate":  {p256, selfSigned + ` -outform DER -out "$F"`, "a certificate and no private key"},
+		"certificate":  {p256, selfSigned + ` -outform DER -out "$F"`, "a certificate but no private key"},
 		"request":      {p256, `openssl req -new -key $K -subj /CN=a -out "$F"`, "CERTIFICATE REQUEST"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -175,7 +175,7 @@ func TestImportRefusesHere(t *testing.T) {
 	}
 	try(string(x509.MarshalPKCS1PrivateKey(key)), "takes at most 190 bytes",
 		"--wrapping-algorithm", "RSAES_OAEP_SHA_256")
-	try(strings.Repeat("x", 9000), "contains 9000 bytes and no private key")
+	try(strings.Repeat("x", 9000), "contains 9000 bytes, but a symmetric key")
 	try("", "contains 0 bytes")
 	try(strings.Repeat("x", 32), `"ROT13" is not supported by this command`, "--wrapping-algorithm", "ROT13")
 	n.answers[kms.OpGetParametersForImport] = &kms.GetParametersForImportAnswer{PublicKey: []byte("no key")}

@@ -71,7 +71,7 @@ func TestSecretPatchAndRollback(t *testing.T) {
 		root.gets(0, "secret patch kv/a b=c --idempotency-key 0123456789abcdef", "VERSION  2")
 	}
 	root.does("secret patch kv/a --remove old")
-	root.gets(1, "secret patch kv/a --remove old", "lacks")
+	root.gets(1, "secret patch kv/a --remove old", "field that does not exist")
 	root.gets(2, "secret patch kv/a a=b --remove a", "both")
 	root.gets(1, "secret patch kv/a a=b --cas 1", "nothing was written")
 	root.gets(2, "secret patch kv/a", "FIELD=VALUE")

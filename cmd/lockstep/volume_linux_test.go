@@ -116,7 +116,7 @@ func TestVolumeRotationRemovesOnlyWhatIsReplaced(t *testing.T) {
 	r.ok(volumeCounts, "slots=1 tokens=2.")
 	r.runDocBlock("luksAddKey") // This takes the slot that the rotation had planned to use.
 	r.ok(r.intercepted(`[ $1 != luksAddKey ] || PATH=${PATH#*:} lockstep volume rotate disk > second 2>&1`))
-	r.ok("cat second;"+volumeRecovers+";"+volumeCounts, "being rotated", "slots=2 tokens=1.")
+	r.ok("cat second;"+volumeRecovers+";"+volumeCounts, "locked by another", "slots=2 tokens=1.")
 
 	r.fails(r.intercepted(`if [ $2 = import ]; then jq '.volume = "garbled"' | $real "$@"; exit; fi`), "did not finish")
 	r.ok(volumeOpens)

@@ -107,8 +107,9 @@ var (
 			"full, revoke sessions with 'lockstep role revoke-sessions' or 'lockstep access-key deactivate', "+
 			"which do not use the list")
 	Suspensions = fixed("suspensions", 20_000, "suspensions", "account", Problem,
-		"delete suspended users and roles, or run 'lockstep access resume' for people who can no longer "+
-			"sign in anyway; a suspension still counts toward the limit for 30 days after it is lifted")
+		"lift suspensions that are no longer needed: delete suspended users and roles, or run "+
+			"'lockstep access resume' for people whom their identity provider already blocks. A lifted suspension "+
+			"counts toward the limit for another 30 days")
 )
 
 // The cluster.

@@ -124,6 +124,6 @@ func (p *page) bao(t *testing.T) {
 		return err
 	})
 	p.says(t, source+"! lockstep migrate vault --only secret/old", "approval_required")
-	p.says(t, "for i in 1 2; do lockstep approval approve --yes "+pendingIDs+"; done", "can repeat it")
+	p.says(t, "for i in 1 2; do lockstep approval approve --yes "+pendingIDs+"; done", "request again")
 	p.says(t, source+"lockstep migrate vault --only secret/old; lockstep secret get secret/old", "")
 }

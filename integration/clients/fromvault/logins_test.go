@@ -186,7 +186,7 @@ func TestLoginsThatOpenBaoHasEndedAreNamed(t *testing.T) {
 	bao.do(t, "PUT", role+"/secret-id", nil) // Both sides have one again.
 	bao.run(t, c, false, moveCommand, gone)
 	bao.do(t, "DELETE", role, nil)
-	bao.run(t, c, false, verifyCommand, "which still work in Lockstep: ended.")
+	bao.run(t, c, false, verifyCommand, "but still work in Lockstep: ended.")
 	startBao(t).run(t, c, true, moveCommand+" --dry-run")
 }
 

@@ -269,7 +269,7 @@ func TestReportOfWhatStays(t *testing.T) {
 	p := v.create(keysutil.PolicyRequest{Name: "works", AutoRotatePeriod: 720 * time.Hour}, 1)
 	v.run(t, false, "lockstep key create --alias alias/taken; lockstep migrate vault --by export --hmac",
 		"5 of 6 keys could not be migrated",
-		"transit/keys/locked/config exportable=true", "lack their nonce", "soft-deleted", "type aes128-cmac",
+		"transit/keys/locked/config exportable=true", "include their nonce", "soft-deleted", "type aes128-cmac",
 		"alias/taken points to another key", "every 720 hours")
 	checkDecrypts(t, p, 1, "works")
 	checkHMACs(t, p, 1, "works-hmac")
@@ -302,7 +302,7 @@ func TestFiles(t *testing.T) {
 		save export/encryption-key > export.json; save keys > key.json; jq 'del(.data.keys["1"])' export.json > latest.json`)
 	v.deny("/")
 	v.run(t, false, in+"lockstep migrate vault --file export.json", "needs the key's current description")
-	v.run(t, false, in+"lockstep migrate vault --file latest.json --file key.json", "no secret key of version 1")
+	v.run(t, false, in+"lockstep migrate vault --file latest.json --file key.json", "no key material for version 1")
 	v.run(t, true, in+"lockstep migrate vault --file export.json --file key.json", "2 moved")
 	v.run(t, true, in+"lockstep migrate vault --file backup.json", "2 already here")
 	v.run(t, true, in+"lockstep migrate vault --file windows.backup", "2 already here")

@@ -99,7 +99,7 @@ func TestMoveLeavesTheVersionsOfAMountInUse(t *testing.T) {
 	must(s.client.KVv2("used").Put(ctx, "theirs", object{"a": "b"}))
 	here := ours(t).KVv2("used")
 	must(here.Put(ctx, "ours", object{"key": "first"}))
-	s.run(t, false, "lockstep migrate vault", "used/ keeps its settings in Lockstep")
+	s.run(t, false, "lockstep migrate vault", "used/ has different settings in Lockstep")
 	must(here.Put(ctx, "ours", object{"key": "second"}))
 	if got := must(here.GetVersion(ctx, "ours", 1)); got.Data["key"] != "first" {
 		t.Errorf("version 1 is now %+v", got.VersionMetadata)

@@ -91,7 +91,8 @@ func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) er
 		return fmt.Errorf("the change was committed, but these nodes may still use the old state: %s",
 			strings.Join(who, "; "))
 	case meta.Awaiting != nil:
-		return errors.New("the change was committed, but it is unknown which nodes may still use the old state")
+		return errors.New("the change was committed, but some nodes may not have applied it yet " +
+			"(it is unknown which ones)")
 	default:
 		a.SayAwaited(meta)
 		return nil
