@@ -71,7 +71,7 @@ func (s *FileSink) findChainEnd() (Found, error) {
 				"with an intact copy, or move it away (records that exist only in that file then count as "+
 				"missing): %w", f.path, err)
 		}
-		s.options.Logger.Warn("a rotated audit file cannot be read; the trail continues from a later file",
+		s.options.Logger.Warn("a rotated audit file cannot be read; the audit log continues from a later file",
 			"file", f.path, "error", err)
 	}
 	found.Clean = found.Clean && size == 0 // If the current file has content, something was written after AuditStopped.

@@ -24,7 +24,7 @@ const (
 
 // These errors explain why a sink or the log did not accept a record. Any other error comes from the sink itself.
 var (
-	ErrHung   = errors.New("a write to the audit sink hangs")
+	ErrHung   = errors.New("a write to the audit sink is stalled")
 	ErrBusy   = errors.New("too many records are queued for the audit sink")
 	ErrFull   = errors.New("too many records are queued for the audit sinks")
 	ErrClosed = errors.New("the audit log is closed")

@@ -113,7 +113,7 @@ func (s *FileSink) rotate(now time.Time) error {
 	s.rotateErr.Store(nil)
 	if err := s.open(); err != nil {
 		// The next batch tries again.
-		s.options.Logger.Error("the audit file cannot be opened after its rotation", "error", err)
+		s.options.Logger.Error("the audit file cannot be reopened after rotation", "error", err)
 	}
 	return nil
 }

@@ -1,6 +1,6 @@
-"""Makes a key for a customer, once, however often it is run and whichever node fails. Needs Python alone.
+"""Creates a customer's key exactly once, even if the script is rerun or a node fails. Requires only Python.
 
-Within ten minutes the same Idempotency-Key is the same change, with the same answer."""
+For ten minutes, repeating a request with the same Idempotency-Key returns the original response."""
 
 import base64
 import json

@@ -45,11 +45,11 @@ func (t *Txn) check() error {
 
 func checkEvent(event string) error {
 	if len(event) == 0 || len(event) > MaxEvent {
-		return fmt.Errorf("fsm: an event name has 1 to %d bytes", MaxEvent)
+		return fmt.Errorf("fsm: an event name must have 1 to %d bytes", MaxEvent)
 	}
 	for i := range len(event) {
 		if c := event[i]; (c < 'a' || c > 'z') && c != '.' && c != '_' {
-			return fmt.Errorf("fsm: an event name has only [a-z._]")
+			return fmt.Errorf("fsm: an event name can contain only [a-z._]")
 		}
 	}
 	return nil
@@ -60,14 +60,14 @@ func checkRef(kind Kind, id ID) error {
 		return fmt.Errorf("%v is not known to this release", kind)
 	}
 	if len(id) == 0 || len(id) > MaxID {
-		return fmt.Errorf("an id has 1 to %d bytes", MaxID)
+		return fmt.Errorf("an ID must have 1 to %d bytes", MaxID)
 	}
 	return nil
 }
 
 func (w *Write) check() error {
 	if w.Delete && len(w.Scopes) > 1 {
-		return fmt.Errorf("a tombstone has at most one owner")
+		return fmt.Errorf("a tombstone can have at most one owner")
 	}
 	if w.Delete && w.Kind == KindLevel {
 		return fmt.Errorf("a finalized cluster level cannot be deleted")
@@ -87,15 +87,15 @@ func checkRecord(kind Kind, id ID, revision uint64, term uint32, body []byte, sc
 	case revision == 0 || revision > maxRevision:
 		return fmt.Errorf("revision out of bounds")
 	case kind.Clear() != (term == 0):
-		return fmt.Errorf("term %d: clear text kinds have term 0, and only those", term)
+		return fmt.Errorf("invalid term %d: it must be 0 for unencrypted records, and nonzero for others", term)
 	case len(body) == 0 || len(body) > kind.maxBody():
-		return fmt.Errorf("a body has 1 to %d bytes", kind.maxBody())
+		return fmt.Errorf("a record body must have 1 to %d bytes", kind.maxBody())
 	case len(scopes) > MaxScopes:
 		return fmt.Errorf("a record cannot belong to more than %d scopes", MaxScopes)
 	}
 	for i := range scopes {
 		if slices.Contains(scopes[:i], scopes[i]) {
-			return fmt.Errorf("a scope is named twice")
+			return fmt.Errorf("a scope is listed twice")
 		}
 	}
 	switch kind {

@@ -173,7 +173,7 @@ func (f *FSM) stop(err error) {
 	}
 	f.mu.Unlock()
 	if first {
-		f.log.Error("the state machine stopped: nothing more is applied on this node", "error", err)
+		f.log.Error("the state machine stopped: this node no longer applies changes", "error", err)
 		f.fatal(err)
 	}
 }

@@ -316,12 +316,12 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	case err != nil:
 		return nil, err
 	case [32]byte(hash.Sum(nil)) != w.Hash:
-		return nil, errors.New("the staged state is another one")
+		return nil, errors.New("the uploaded state is not the one that this restore expects")
 	case w.Epoch <= s.epoch || w.Epoch <= n.epoch:
 		return nil, errors.New("the restore's epoch (generation number) must be greater than both the cluster's " +
 			"epoch and the backup's epoch")
 	case n.level > s.level:
-		return nil, fmt.Errorf("the staged state has level %d, and the cluster has not taken it", n.level)
+		return nil, fmt.Errorf("the uploaded state needs level %d, which the cluster has not reached", n.level)
 	}
 	floor := max(s.highestRevision(), n.highestRevision(), w.Epoch)
 	epochs, _ := n.epochCount()

@@ -49,7 +49,7 @@ func (s *section) read(r io.Reader, number uint32) *section {
 	}
 	length := binary.BigEndian.Uint32(s.raw[5:])
 	if binary.BigEndian.Uint32(s.raw[1:]) != number || length == 0 || length > maxSectionSize {
-		s.err = errors.New("its head is damaged")
+		s.err = errors.New("its header is damaged")
 		return s
 	}
 	rest := int(length) + sha256.Size

@@ -52,7 +52,7 @@ const (
 )
 
 // ErrSnapshot is wrapped by every error about a snapshot that is damaged or that this release cannot read.
-var ErrSnapshot = errors.New("fsm: the snapshot is damaged or not of this release")
+var ErrSnapshot = errors.New("fsm: the snapshot is damaged, or this release does not support its format")
 
 // snapshot is a raft.FSMSnapshot.
 type snapshot struct{ view *View }
@@ -166,7 +166,7 @@ func readHead(r io.Reader) error {
 		return fmt.Errorf("%w: the snapshot header is missing", ErrSnapshot)
 	}
 	if v := binary.BigEndian.Uint16(head[len(snapshotMagic):]); v != snapshotVersion {
-		return fmt.Errorf("%w: version %d, this release knows %d", ErrSnapshot, v, snapshotVersion)
+		return fmt.Errorf("%w: found version %d, but this release supports version %d", ErrSnapshot, v, snapshotVersion)
 	}
 	return nil
 }
@@ -299,7 +299,7 @@ func (rs *restorer) readScope(r *reader) error {
 		return r.err
 	}
 	if sc.members == 0 || rs.scopeSizes[id] != sc.members {
-		return fmt.Errorf("scope %v has %d members, counted %d", id, sc.members, rs.scopeSizes[id])
+		return fmt.Errorf("the member counts of scope %v do not match (%d and %d)", id, sc.members, rs.scopeSizes[id])
 	}
 	delete(rs.scopeSizes, id)
 	rs.scopeCount--

@@ -204,7 +204,7 @@ type (
 	// KMIPCertificateEntry describes a certificate of a KMIP client.
 	KMIPCertificateEntry struct {
 		SHA256    string    `json:"sha256"`     // the certificate's fingerprint, in hexadecimal
-		ExpiresAt time.Time `json:"expires_at"` // when the certificate ends
+		ExpiresAt time.Time `json:"expires_at"` // when the certificate expires
 		// LastUsedAt is the time of the last known successful request. Only a listing has it.
 		LastUsedAt *time.Time `json:"last_used_at,omitempty"`
 		// LastRefusedAt is when a request last failed authentication or was denied. Only a listing has it.

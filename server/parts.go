@@ -183,7 +183,7 @@ func (s *Server) openAuditIndex(cfg config.Node) gate.Trail {
 	}
 	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit"), Running: s.audit.Running,
 		Behind: s.audit.FileIsBehind})
-	s.closeOnShutdown("index of the audit trail", trail.Close)
+	s.closeOnShutdown("audit log index", trail.Close)
 	return trail
 }
 

@@ -153,7 +153,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	s.startPeerUnsealer(cfg)
 	n.registerPeerHandlers() // Peer calls need the audit log and the service, so they are registered only now.
 	n.cluster.Schedule("keys that are due", svc.RunDue)
-	n.cluster.Schedule("sealing records anew", svc.Reseal)
+	n.cluster.Schedule("re-encrypting records", svc.Reseal)
 	n.cluster.Schedule("revoked sessions that expired", svc.SweepRevocations)
 	n.cluster.Schedule("open items that are resolved", svc.SweepOpenItems)
 	n.cluster.Schedule("expired approval requests", svc.SweepApprovals)

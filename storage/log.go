@@ -70,7 +70,7 @@ type LogOptions struct {
 var (
 	ErrDiskLow  = errors.New("too little free disk space")
 	ErrDiskHung = errors.New("a disk write hangs")
-	ErrFailed   = errors.New("the log store has failed and takes no writes until the node is restarted")
+	ErrFailed   = errors.New("the log store has failed and accepts no writes until the node is restarted")
 	ErrClosed   = errors.New("the log store is closed")
 )
 

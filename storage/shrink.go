@@ -35,7 +35,7 @@ const (
 	copyPause   = 50 * time.Millisecond
 )
 
-var errChanged = errors.New("the log was changed too much while it was copied")
+var errChanged = errors.New("too many log entries changed while the log was being copied")
 
 // removeCopies removes the partial copies left by a process that ended while shrinking the log.
 func removeCopies(path string) error {

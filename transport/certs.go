@@ -295,7 +295,7 @@ func (ca *CA) Renew(old *x509.Certificate, v Validity) (*x509.Certificate, error
 		template.NotAfter = parent.NotAfter
 	}
 	if !template.NotAfter.After(time.Now()) {
-		return nil, fmt.Errorf("the CA has expired on %s: renew the CA "+
+		return nil, fmt.Errorf("the CA expired on %s: renew the CA "+
 			"certificate first", parent.NotAfter.UTC().Format(time.DateOnly))
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, old.PublicKey, ca.key)

@@ -23,7 +23,7 @@ var (
 	ErrClosed       = errors.New("transport: closed")
 	ErrUnreachable  = errors.New("transport: peer unreachable")
 	ErrDisconnected = errors.New("transport: connection lost before the response")
-	ErrTooLarge     = errors.New("transport: payload over the frame limit")
+	ErrTooLarge     = errors.New("transport: the payload exceeds the frame limit")
 	ErrRaftCut      = errors.New("transport: raft traffic is blocked on this node")
 )
 

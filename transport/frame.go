@@ -51,8 +51,8 @@ const (
 
 var (
 	errFrame       = errors.New("malformed frame")
-	errFrameLength = fmt.Errorf("a frame is over %d bytes", maxFrameBody)
-	errBodyTooLong = errors.New("a frame is over this node's limit")
+	errFrameLength = fmt.Errorf("a frame exceeds %d bytes", maxFrameBody)
+	errBodyTooLong = errors.New("a frame exceeds this node's size limit")
 )
 
 type header struct {

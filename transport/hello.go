@@ -119,7 +119,7 @@ func appendFault(b []byte, code, message string, maxMessage int) []byte {
 
 func decodeFault(b []byte) (code, message string, err error) {
 	if len(b) == 0 || int(b[0]) > maxErrorCode || len(b) < 1+int(b[0]) {
-		return "", "", errors.New("malformed error answer")
+		return "", "", errors.New("malformed error response")
 	}
 	end := 1 + int(b[0])
 	return sanitize(b[1:end]), sanitize(b[end:]), nil

@@ -524,7 +524,7 @@ func (c *Client) ListSites(ctx context.Context, opts ...Option) (*kms.SitesAnswe
 	return do[kms.SitesAnswer](ctx, c, c.routes["ListSites"][0], nil, opts)
 }
 
-// SetSiteBound sets how long the nodes of a site serve while they are cut off.
+// SetSiteBound sets how long a site's nodes keep serving requests while they cannot reach the leader.
 func (c *Client) SetSiteBound(ctx context.Context, r *kms.SetSiteBoundRequest, opts ...Option) (*kms.SitesAnswer, error) {
 	return do[kms.SitesAnswer](ctx, c, c.routes["SetSiteBound"][0], r, opts)
 }

@@ -96,7 +96,7 @@ func (r *request) readKeyBlock(q *kms.RegisterObjectRequest, object fields) {
 	}
 	// This field is meant for elliptic curves, but Percona's library sent it with every AES key until March 2025.
 	if block.take(ttlv.KeyCompressionType, ttlv.Enumeration).Number > uncompressed {
-		r.refuse(featureNotSupported, "A key cannot be compressed.")
+		r.refuse(featureNotSupported, "Key compression is not supported.")
 	}
 	value := block.enter(ttlv.KeyValue)
 	q.Value = value.need(ttlv.KeyMaterial, ttlv.ByteString).Bytes

@@ -40,7 +40,7 @@ func (r *Report) judgeUnreachable(n *Reported) {
 	if r.isAway(n.Addr) { // A Watch has names for addresses.
 		return
 	}
-	r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
+	r.Warn("unreachable", "%s is not responding: %s", n.Addr, n.Error)
 	switch {
 	case strings.Contains(n.Error, "certificate has expired"):
 		r.replaceLastAdvice("certificate")

@@ -60,7 +60,7 @@ type batchable[Q any] struct {
 func (b batchable[Q]) serve(r *request) (*response, error) {
 	partial := r.number("partial_failure_response_code", b.failure)
 	if partial < 200 || partial > 599 || partial == http.StatusNoContent || partial == http.StatusNotModified {
-		r.refuse("partial_failure_response_code must be a status from 200 to 599 that has a body")
+		r.refuse("partial_failure_response_code must be an HTTP status (200 to 599) that allows a body")
 	}
 	if items := r.items(); items != nil && r.firstErr == nil {
 		return b.serveBatch(r, items, partial)

@@ -142,7 +142,7 @@ func createKey(r *request) (*response, error) {
 	case derived && !supportsDerivation(t.spec):
 		r.refuse("derived is supported only for symmetric and ed25519 keys")
 	case raises(s.minDecryption, 1) || raises(s.minEncryption, 1):
-		r.refuse("a minimum version of a new key cannot be above 1")
+		r.refuse("the minimum versions of a new key must be 0 or 1")
 	}
 	if t.spec == kms.SymmetricDefault && t.name != kms.VaultAES256 && r.firstErr == nil {
 		// Clients of a moved key of such a type may ask for it without being allowed to create keys.

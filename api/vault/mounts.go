@@ -220,7 +220,7 @@ func (r *request) tuneMount(version string, s *kms.UpdateMountRequest) error {
 func disableMount(r *request) (*response, error) {
 	path, tune := r.mountPath()
 	if tune {
-		r.refuse("the tuning of a mount cannot be deleted")
+		r.refuse("a mount's tune settings cannot be deleted")
 	}
 	_, err := call[kms.Empty](r, kms.OpDeleteMount, &kms.MountRequest{Path: path})
 	return nil, err

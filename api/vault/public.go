@@ -31,7 +31,7 @@ func exportPublicKeys(r *request) (*response, error) {
 	version := crypto.LatestVersion
 	if text := r.vars["version"]; text != "latest" {
 		if version = r.parseNumber("the version", strings.TrimPrefix(text, "v"), 0); version == 0 && text != "" {
-			r.refuse("the version must be a number from 1, or latest")
+			r.refuse("the version must be a positive integer or 'latest'")
 		}
 	}
 	format := queryValue(r.http, "format")

@@ -105,11 +105,11 @@ func (x *Index) run(ctx context.Context, every time.Duration) {
 		err := x.update(ctx)
 		if err != nil && ctx.Err() == nil && err.Error() != said {
 			said = err.Error()
-			x.log.Warn("the index of the audit trail cannot be brought up to date", "error", err)
+			x.log.Warn("the audit log index cannot be updated", "error", err)
 		}
 		if err == nil && said != "" {
 			said = ""
-			x.log.Info("the index of the audit trail is up to date again")
+			x.log.Info("the audit log index is up to date again")
 		}
 		if x.makeCopies(ctx) {
 			continue

@@ -62,7 +62,7 @@ func Write(w io.Writer, r io.Reader, size int64, pause func() error) error {
 		block *= 2
 	}
 	if block > maxBlock {
-		return fmt.Errorf("%d bytes are too many to be compressed into one file", size)
+		return fmt.Errorf("the file is too large to compress (%d bytes)", size)
 	}
 	numbers := le.AppendUint32(le.AppendUint64(nil, uint64(size)), uint32(block))
 	var out bytes.Buffer

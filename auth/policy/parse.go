@@ -22,7 +22,7 @@ func Parse(kind Kind, text string) (doc *Document, err error) {
 	}()
 	c := compiler{kind: kind}
 	if kind < KeyPolicy || kind > IdentityPolicy {
-		c.fail(0, "The kind of this policy is not known.")
+		c.fail(0, "The policy type is unknown.")
 	}
 	if kind == KeyPolicy {
 		c.checkCharacters(text)
@@ -327,7 +327,7 @@ func (c *compiler) operator(m *jsonField) []condition {
 func (c *compiler) conditionValues(key *jsonField) []node {
 	values := key.value.list()
 	if len(values) == 0 {
-		c.fail(key.value.offset, "The condition key "+quote(key.name)+" has no value to be compared with.")
+		c.fail(key.value.offset, "The condition key "+quote(key.name)+" must have at least one value.")
 	}
 	for i := range values {
 		switch values[i].kind {

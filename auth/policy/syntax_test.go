@@ -183,7 +183,7 @@ func syntaxRows() []syntaxRow {
 		{IdentityPolicy, withCondition(`"StringEquals": §"x"`), "condition operator must have an object"},
 		{IdentityPolicy, withCondition(`"StringEquals": {§"username": "a"}`), "is not a condition key"},
 		{IdentityPolicy, withCondition(`"StringEquals": {§"aws:": "a"}`), "is not a condition key"},
-		{IdentityPolicy, withCondition(`"StringEquals": {"aws:x": §[]}`), "has no value"},
+		{IdentityPolicy, withCondition(`"StringEquals": {"aws:x": §[]}`), "at least one value"},
 		{IdentityPolicy, withCondition(`"StringEquals": {"aws:x": §null}`), "string, a number or a boolean"},
 		{IdentityPolicy, withCondition(`"StringEquals": {"aws:x": ["a", §["b"]]}`), "string, a number or a boolean"},
 		{IdentityPolicy, withCondition(`"StringEquals": {"aws:x": §"${aws:username"}`), "closing"},

@@ -300,7 +300,7 @@ func (r *run) describe() string {
 		} else if h := n.health.Load(); h != nil {
 			fmt.Fprintf(&text, "\n  %s follows %q at index %d: %s; %s", n.name, h.LeaderName, h.AppliedIndex, h.Reason, h.Warning)
 		} else {
-			fmt.Fprintf(&text, "\n  %s does not answer", n.name)
+			fmt.Fprintf(&text, "\n  %s is not responding", n.name)
 		}
 	}
 	return text.String()

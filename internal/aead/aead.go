@@ -48,7 +48,7 @@ const (
 )
 
 // ErrOpen is the error that Open returns for every encrypted message that fails to decrypt.
-var ErrOpen = errors.New("aead: body does not open")
+var ErrOpen = errors.New("aead: the data cannot be decrypted")
 
 // These errors indicate a programming mistake. External input cannot cause them.
 var (

@@ -374,7 +374,7 @@ func (n *Node) checkMemberLevels(ctx context.Context, v *fsm.View, next uint32) 
 			case rpc.UnknownMethod(err) || err == nil && answer.Level < next:
 				why[i] = fmt.Sprintf("%s runs %s", name, level.Release(n.Version, answer.Level))
 			case err != nil || answer.NodeID != string(m.ID):
-				why[i] = name + " does not answer"
+				why[i] = name + " is not responding"
 			}
 		})
 	}

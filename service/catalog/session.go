@@ -254,7 +254,8 @@ func (s *session) readMaterial(ref fsm.Ref, r fsm.Record, k *Key, entry kms.Mate
 	m := body.(*Material)
 	defer m.Wipe()
 	if m.KeyID != k.Raw || m.Version != entry.Version {
-		return nil, fmt.Errorf("the material is that of version %d of key %s", m.Version, hex.EncodeToString(m.KeyID[:]))
+		return nil, fmt.Errorf("the material belongs to version %d of key %s",
+			m.Version, hex.EncodeToString(m.KeyID[:]))
 	}
 	if entry.Vault != nil {
 		return material.OpenMoved(k.Spec, m.Plain, m.HMAC)

@@ -35,7 +35,7 @@ type Route struct {
 }
 
 // errRerouted ends the attempt in which a dialect returned a route. A caller sees it only if the dialect is faulty.
-var errRerouted error = kms.Errorf(kms.CodeInternal, "The operation of the request could not be resolved.")
+var errRerouted error = kms.Errorf(kms.CodeInternal, "The requested operation could not be determined.")
 
 // resolveOperation asks the dialect for a route. Once there is one, every attempt of the original operation fails.
 func (r *Request) resolveOperation() (err error) {

@@ -214,7 +214,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 		case ours != nil && !ours.Missing:
 			if addsHMACKey(r, ours.ID, record) {
 				o.records[ours.ID] = record
-				p.noteAdded("key", arn, "gets Vault's HMAC key of version %d", theirs.Version)
+				p.noteAdded("key", arn, "gets the Vault HMAC key of version %d", theirs.Version)
 			}
 		case ours != nil && !m.selected.keys[arn]:
 			note := p.noteSkipped

@@ -282,7 +282,7 @@ func (m *merger) compareMinVersions(r *gate.Request, p *plan, ours, theirs *kms.
 		c.missing(there + ", which would disable versions that are in use here: set these once they are unused")
 		return
 	}
-	undo := fmt.Sprintf("set "+both+" with Vault's API", ours.MinDecryption, ours.MinEncryption)
+	undo := fmt.Sprintf("set "+both+" with the Vault API", ours.MinDecryption, ours.MinEncryption)
 	if !c.repeat(there, "gets at least these minimums here", undo) {
 		return
 	}

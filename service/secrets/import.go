@@ -22,7 +22,8 @@ func checkImport(r *gate.Request, q *kms.ImportSecretRequest) error {
 			return kms.Errorf(kms.CodeValidation, "Version numbers must be in ascending order, from 1 to %d.",
 				maxImportedVersion)
 		case v.Destroyed && len(v.Value) > 0:
-			return kms.Errorf(kms.CodeValidation, "Version %d is destroyed, so it cannot have a value.", v.Version)
+			return kms.Errorf(kms.CodeValidation, "Version %d is marked as destroyed, so it cannot have a value.",
+				v.Version)
 		case len(v.Value) > 0 || !v.Destroyed && v.DeletedAt == nil:
 			if err := checkValue(r, v.Value); err != nil {
 				return err

@@ -103,7 +103,7 @@ func TestFirstStartAndFailures(t *testing.T) {
 	c.Kill(t, 0)
 	c.AwaitLeader(t, 1, 2)
 	b.visit(c.URL + "/ui/cluster")
-	b.sees("node-0 does not answer", "Check that the node is running", "2 of 3")
+	b.sees("node-0 is not responding", "Check that the node is running", "2 of 3")
 	b.checkPage("cluster-unwell")
 	b.visit(strings.Replace(c.Nodes[1], "127.0.0.1", "localhost", 1) + "/ui/keys")
 	b.lacks("alias/first")
@@ -118,6 +118,6 @@ func TestFirstStartAndFailures(t *testing.T) {
 	c.Kill(t, 0)
 	c.Kill(t, 2)
 	b.visit(c.Nodes[1] + "/ui/cluster")
-	b.sees("cannot reach a majority", "node-2 does not answer")
+	b.sees("cannot reach a majority", "node-2 is not responding")
 	b.checkPage("cluster-alone")
 }

@@ -387,7 +387,7 @@ func (d *cluster) notReadyReasons() string {
 		h, err := d.client(i).Health(ctx)
 		switch {
 		case err != nil:
-			parts = append(parts, fmt.Sprintf("node-%d does not answer", i))
+			parts = append(parts, fmt.Sprintf("node-%d is not responding", i))
 		case !h.CanServeCrypto:
 			parts = append(parts, fmt.Sprintf("node-%d: %s", i, h.Reason))
 		}

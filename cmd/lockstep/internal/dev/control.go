@@ -137,7 +137,7 @@ func (d *cluster) unsealNode(ctx context.Context, n int) error {
 		select {
 		case <-ctx.Done():
 			timer.Stop()
-			reason := "it does not answer"
+			reason := "it is not responding"
 			if err == nil {
 				reason = h.Reason
 			}

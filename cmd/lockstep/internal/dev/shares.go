@@ -81,7 +81,7 @@ func (d *cluster) applyNewShares(ctx context.Context, shares []string) (string, 
 		}
 	}
 	if c == nil {
-		return "", errors.New("no node answers")
+		return "", errors.New("no node is responding")
 	}
 	if len(shares) < need {
 		return "", fmt.Errorf("unsealing requires %s, but %d %s given", text.Count(need, "key share"), len(shares),

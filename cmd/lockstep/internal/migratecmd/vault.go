@@ -121,7 +121,7 @@ The following are reported, but do not change the exit status:
 			return a.migrateVault(cmd.Context(), o, keysOnly, names)
 		}}
 	f := cmd.Flags()
-	f.StringVar(&o.addr, "from", "", "Vault's `URL` (default $VAULT_ADDR)")
+	f.StringVar(&o.addr, "from", "", "Vault server `URL` (default $VAULT_ADDR)")
 	f.StringArrayVar(&o.only, "only", nil, "copy only this `path`: a mount, folder, entry or key; repeatable")
 	f.StringVar(&o.draftFile, "draft", "", "write a shell script to this new `file`; the script recreates the Vault "+
 		"policies and roles in Lockstep")

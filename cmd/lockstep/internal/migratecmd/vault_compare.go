@@ -28,7 +28,7 @@ func vaultKeyDescription(name, source string) string {
 	if source != "" {
 		name += " (" + source + ")"
 	}
-	return "Vault's transit key " + name
+	return "Vault transit key " + name
 }
 
 func isMovedFrom(here *kms.KeyMetadata, name string) bool {

@@ -41,7 +41,7 @@ func (r *vaultRun) takeInventory(ctx context.Context) {
 		}
 	}
 	if err := r.findFixedTokens(ctx); err != nil {
-		r.unmatched("Vault's tokens could not be read: %s", cli.OneLine(err))
+		r.unmatched("Vault tokens could not be read: %s", cli.OneLine(err))
 	}
 }
 

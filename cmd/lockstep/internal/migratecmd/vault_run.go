@@ -90,7 +90,7 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 			cli.OneLine(err))
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("cannot list Vault's mounts: %w", err)
+		return fmt.Errorf("cannot list Vault mounts: %w", err)
 	}
 	r.source = mounts["sys/"].Accessor
 	r.report.Source = r.source

@@ -255,7 +255,7 @@ func (f *failoverCommand) printDrill(w io.Writer, a *ceremony.FailoverAnswer) {
 	if a.Refusal != "" {
 		cli.Row(w, "REFUSED NOW", cli.Advice(w, a.Refusal))
 	}
-	fmt.Fprint(w, "\nThis was a drill: the shares are right, and nothing was changed.\n")
+	fmt.Fprint(w, "\nThis was a drill: the shares are valid, and nothing was changed.\n")
 }
 
 func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {

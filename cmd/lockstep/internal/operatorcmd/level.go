@@ -48,7 +48,7 @@ func (a commands) operatorLevelTake() *cobra.Command {
 		Long: `Finalizes an upgrade by raising the cluster's feature level to the highest level that all nodes
 support. The command works even if you postponed finalization with 'lockstep operator level hold'. The new features
 become available immediately, and nodes can no longer roll back to the previous release. The command fails if a node
-runs an earlier release or does not answer.`,
+runs an earlier release or is not responding.`,
 		Example: "  lockstep operator level take",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTakeLevel, cli.NoRequest(a.takeLevel)),

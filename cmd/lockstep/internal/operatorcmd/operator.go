@@ -152,7 +152,7 @@ func (a commands) operatorStatus() *cobra.Command {
 					return nil
 				}
 			}
-			return errors.New("no node answers")
+			return errors.New("no node is responding")
 		},
 	})
 	return cli.Calls(cmd, "Health", "SealStatus")

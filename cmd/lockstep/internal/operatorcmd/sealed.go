@@ -85,7 +85,7 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 
 func (a commands) remarkSilent(addrs []string) {
 	for _, addr := range addrs {
-		a.Remark(text.ShellWord(addr) + " does not answer, so it may be sealed.")
+		a.Remark(text.ShellWord(addr) + " is not responding, so it may be sealed.")
 	}
 }
 

@@ -107,7 +107,7 @@ in the form "export FIELD='VALUE'". You can load these lines into a shell, or
 store the same values again with 'lockstep secret put --env-file'.
 
 --out replaces the file only after a successful read. A new file gets mode 0600.
-An existing file keeps its owner and group, and all other users lose access.`,
+An existing file keeps its owner and group, but is no longer world-readable.`,
 		Example: `  lockstep secret get kv/shop/db --field password
   lockstep secret get kv/shop/db --version 1
   lockstep secret get kv/shop/db --field ca --out ca.pem

@@ -92,15 +92,15 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 	}
 	for _, m := range members {
 		if heard[m.Name] == nil {
-			add("%s does not answer at %s", m.Name, m.APIAddr)
+			add("%s is not responding at %s", m.Name, m.APIAddr)
 		}
 	}
 	switch {
 	case len(reasons) > 0:
 	case len(heard) == 0:
-		add("no node answers")
+		add("no node is responding")
 	case len(heard) < count:
-		add("only %d of %d members answer; if other nodes are running, give their addresses too",
+		add("only %d of %d members respond; if other nodes are running, give their addresses too",
 			len(heard), count)
 	case voting < voters:
 		add("only %d of %d voters are voting", voting, voters)

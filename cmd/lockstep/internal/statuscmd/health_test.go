@@ -18,9 +18,9 @@ func TestReasonsToWait(t *testing.T) {
 	}{
 		{3, func(*status.Node) {}, "", ""},
 		{2, func(*status.Node) {}, "fewer than three", "fewer than three"},
-		{3, func(c *status.Node) { c.Health = nil }, "2 of 3 members", "c does not answer"},
-		{3, func(c *status.Node) { c.Health.Name = "a" }, "2 of 3 members", "c does not answer"},
-		{3, func(c *status.Node) { c.LeftBehind = true }, "2 of 3 members", "c does not answer"},
+		{3, func(c *status.Node) { c.Health = nil }, "2 of 3 members", "c is not responding"},
+		{3, func(c *status.Node) { c.Health.Name = "a" }, "2 of 3 members", "c is not responding"},
+		{3, func(c *status.Node) { c.LeftBehind = true }, "2 of 3 members", "c is not responding"},
 		{3, func(c *status.Node) { c.Health.CanServeCrypto = false },
 			"c is not fully available", "c is not fully available"},
 		{3, func(c *status.Node) { c.Health.CanWrite = false }, "c is not fully available", "c is not fully available"},

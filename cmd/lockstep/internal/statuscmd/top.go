@@ -101,7 +101,7 @@ func (c *commands) read(ctx context.Context, to *client.Client, addr string, tim
 	defer cancel()
 	s, err := c.fetchMetrics(asked, to)
 	if err != nil && asked.Err() != nil {
-		err = fmt.Errorf("no answer within %s", timeout)
+		err = fmt.Errorf("no response within %s", timeout)
 	}
 	return reading{addr, s, err}
 }
