@@ -32,10 +32,10 @@ certificates, free space, the audit log, key shares, backups, versions, feature 
 tolerance. It lists keys that nobody can manage, limits that are nearly reached, and changes that are waiting
 for approval. It suggests a fix for each problem, and always lists what it could not check.
 
-It also lists unmet items of the production checklist: separate machines, synchronized clocks, no swap, limits for
-memory and files, a copy of the audit log, scheduled backups, spare key shares, and a root access key that is not in
-daily use. Unmet items count as problems only if you pass --production. With that flag, the command also recommends
-enabling two-person approval.
+It also lists unmet items of the production checklist: separate machines, synchronized clocks, no swap, memory and
+open file limits, a remote copy of the audit log, scheduled backups, more key shares than the threshold, and a root
+access key that is not in daily use. Unmet items count as problems only if you pass --production. With that flag,
+the command also recommends enabling two-person approval.
 
 With --data-dir, the command checks a stopped node's data directory instead of a running cluster. With --config, it
 also checks that node's certificates and audit files, including rotated audit files. All checks are read-only.
@@ -73,7 +73,7 @@ change the exit status.`,
 		},
 	}
 	cmd.Flags().BoolVar(&production, "production", false,
-		"also fail on unmet checklist items and skipped essential checks")
+		"also fail if a production checklist item is unmet, or a required check could not run")
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
 	cmd.Flags().StringVar(&configFile, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")

@@ -19,8 +19,8 @@ func (a commands) health() *cobra.Command {
 can, and 1 otherwise. Use this for container health checks.
 
 With --all, the exit status is 0 only when one node can be stopped safely. Every member must be serving requests,
-every voter must be voting, and there must be at least three voters. To use --all, either specify every member in
---addr or use credentials that have permission to list the members.`,
+every voter must currently be able to vote, and there must be at least three voters. To use --all, either specify
+every member in --addr or use credentials that have permission to list the members.`,
 		Example: "  lockstep health --all\n  lockstep health --addr https://127.0.0.1:8200 --cacert ca.pem -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if all {

@@ -39,7 +39,7 @@ func currentBuild(ctx context.Context) buildInfo {
 func newVersionCommand() *cobra.Command {
 	var output string
 	cmd := &cobra.Command{
-		Use: "version", Short: "Print version, commit, Go version, FIPS mode and module", Args: cobra.NoArgs,
+		Use: "version", Short: "Print the version, build details and FIPS status", Args: cobra.NoArgs,
 		Example: "  lockstep version\n  GODEBUG=fips140=on lockstep version -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			b, out := currentBuild(cmd.Context()), cmd.OutOrStdout()

@@ -29,12 +29,13 @@ func Key(a *cli.App) *cobra.Command {
 		Long: `Adds an inline policy that lets an identity describe a key and use it for
 cryptographic operations. If you specify the key by an alias and later point the
 alias to another key, the permission still applies to the original key. Existing
-permissions are kept. Use --to to add only some of these operations:
+permissions are kept. To allow only some operations, list them in the --to flag:
 
-- encrypt, which includes data keys, and decrypt
-- sign and verify
-- generate-mac and verify-mac
-- derive-shared-secret, or encapsulate and decapsulate
+- encryption keys: encrypt (also allows generating data keys), decrypt
+- signing keys: sign, verify
+- HMAC keys: generate-mac, verify-mac
+- key agreement keys: derive-shared-secret
+- ML-KEM keys: encapsulate, decapsulate
 
 ` + cli.KeyHelp,
 		Example: "  lockstep key allow orders --user shop\n  lockstep key allow orders --role reports --to decrypt"})

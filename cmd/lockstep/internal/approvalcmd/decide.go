@@ -60,8 +60,8 @@ deletion.`,
 }
 
 func (d *decision) bind(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringVar(&d.keyFile, "key", "", "SSH private key `FILE`; a public key or security key selects that "+
-		"key in ssh-agent (default: an approver's key in ssh-agent)")
+	cmd.Flags().StringVar(&d.keyFile, "key", "", "SSH private key `FILE`; for a public key or hardware security key, "+
+		"ssh-agent does the signing (default: an approver's key in ssh-agent)")
 	cli.Verbatim(cmd, "key")
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error { return d.run(cmd.Context(), ids) }
 	return d.WriteFlags(cmd)

@@ -47,7 +47,7 @@ func Recover(app *cli.App) *cobra.Command {
 	var dirs []string
 	var dry, yes bool
 	cmd := &cobra.Command{
-		Use: "recover --data-dir DIR", Short: "Recover a single-node cluster from a stopped node's data directory",
+		Use: "recover --data-dir DIR", Short: "Rebuild the cluster from one stopped node's data directory",
 		Args: cobra.NoArgs,
 		Long: `Turns a stopped node's data directory into a single-node cluster, with all the keys it contains. Use
 this only when a majority of the nodes have permanently lost their disks. If a majority of the data directories still
@@ -58,7 +58,8 @@ use 'lockstep operator failover' instead. If your nodes are assigned to sites, t
   1. Stop all nodes. Move every data directory away and keep it. Do not delete any of them.
   2. Find the directory with the latest state by passing all of them with --dry-run. 'lockstep
      operator fsck DIR --compare OTHER' shows what one has and the other lacks.
-  3. Copy that directory back to its node, recover it, start the node and unseal it.
+  3. Copy the directory with the latest state back to its node, and run this command on the copy. Then start and
+     unseal the node.
   4. Start the other nodes with empty directories: they join as new members. A node that still has its old
      directory reports that it was left behind, and refuses requests.
 

@@ -25,8 +25,9 @@ func (a commands) snapshotRelease() *cobra.Command {
 		Use: "release", Short: "Resume deletions after a restore, recovery, outage or clock jump", Args: cobra.NoArgs,
 		Long: `Resumes scheduled key deletions that Lockstep has put on hold. Deletions are put on hold after a
 restore or recovery, because a request to cancel a deletion may have been lost. A deletion is also put on hold if its
-date passed while the cluster was stopped or sealed, or during a clock jump. After a restore, key rotations are also
-on hold. The erasure of destroyed KMIP objects is put on hold in the same cases as key deletions.
+date passed while the cluster was stopped or sealed, or during a clock jump. After a restore, key rotations and
+scheduled backups are also on hold. The erasure of destroyed KMIP objects is put on hold in the same cases as key
+deletions.
 
   1. Make sure that the nodes' clocks are right.
   2. Run this command with --dry-run to list the deletions that are on hold.
@@ -38,9 +39,10 @@ Keys whose deletion date has passed are destroyed within minutes, so the command
 --yes without a terminal). If incorrect node clocks moved the cluster's time into the future, the command also
 corrects the cluster's time.
 
-The cancellation of a deletion may be recorded only in a newer backup, or on a node that missed a failover or
-recovery. Merge those backups or rejoin those nodes before you resume deletions. Until then, use --hold-deletions: it
-resumes backups and rotations, but keeps every pending deletion on hold.`,
+Someone may already have cancelled a deletion that the cluster still lists. The only record of that cancellation may
+be in a newer backup, or on a node that missed a failover or recovery. Merge those backups or rejoin those nodes
+before you resume deletions. Until then, use --hold-deletions: it resumes backups and rotations, but keeps every
+pending deletion on hold.`,
 		Example: `  lockstep operator snapshot release --dry-run
   lockstep operator snapshot release --hold-deletions
   lockstep operator snapshot release`,

@@ -46,8 +46,8 @@ a limited number of uses are always invalid after a restore. Use --end-tokens to
 
 After a restore, rotations and deletions are paused until you run 'lockstep operator snapshot release'.
 
-To restore a fresh cluster from another machine, pass the value of the node's init_token setting (LOCKSTEP_INIT_TOKEN
-or --init-token).`,
+If the cluster is fresh and you do not run the command on the node itself, pass the value of the node's init_token
+setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 		Example: `  lockstep operator snapshot restore lockstep.backup --drill < shares.txt
   lockstep operator snapshot restore lockstep.backup`,
 		RunE: func(cmd *cobra.Command, args []string) error {

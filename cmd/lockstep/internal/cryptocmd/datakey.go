@@ -115,6 +115,6 @@ func (a commands) random() *cobra.Command {
 				func(answer *kms.GenerateRandomAnswer) []byte { return answer.Plaintext })
 		},
 	}
-	rawVar(cmd, &raw, false, "answer")
+	rawVar(cmd, &raw, false, "output")
 	return cli.Calls(cmd, "GenerateRandom")
 }

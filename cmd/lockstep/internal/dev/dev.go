@@ -58,7 +58,7 @@ commands, and runs until it is interrupted. Auditing, leases, authorization and 
 in production. Unlike in production, the API uses plain HTTP on loopback, and the key shares are stored in a
 file next to the data.
 
-The nodes read the backup, key_store, limits, log and raft settings from the environment, such as
+To change the nodes' backup, key_store, limits, log or raft settings, set environment variables such as
 LOCKSTEP_BACKUP_TO.
 
 The Vault API is also served if its ports are free. Use --vault to make the

@@ -95,7 +95,7 @@ written, so check the exit status.`,
 }
 
 func (a commands) recipient() *cobra.Command {
-	return &cobra.Command{Use: "recipient KEY", Short: "Print a key's name as a recipient for age",
+	return &cobra.Command{Use: "recipient KEY", Short: "Print the age recipient for a key",
 		Long: `Prints the age recipient for KEY. The recipient contains only the key's name,
 which the cluster looks up for each file.
 

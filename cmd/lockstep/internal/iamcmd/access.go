@@ -25,7 +25,7 @@ func (a commands) access() *cobra.Command {
 
 func accessFlags(cmd *cobra.Command, r *kms.AccessRequest) {
 	cmd.Flags().StringVar(&r.Issuer, "issuer", "", "issuer of NAME: a provider URL, a trust anchor or auth/approle")
-	cmd.Flags().BoolVar(&r.Deleted, "deleted", false, "accept a user, role or issuer that no longer exists")
+	cmd.Flags().BoolVar(&r.Deleted, "deleted", false, "proceed even if the user, role or issuer has been deleted")
 }
 
 // resolveAccess completes r if its name is that of a federated identity.

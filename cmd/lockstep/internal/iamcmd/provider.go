@@ -100,8 +100,8 @@ func (a commands) oidcCreate() *cobra.Command {
 		"PEM file of the CA that signed the issuer's TLS certificate (default: the nodes' system CAs)")
 	f.StringVar(&keys, "jwks-file", "", "JWK Set file; needed if the issuer is unreachable from the nodes or is not "+
 		"an https URL")
-	f.StringArrayVar(&r.ThumbprintList, "thumbprint", nil, "SHA-1 of a certificate, stored only for other tools to "+
-		"read; repeatable")
+	f.StringArrayVar(&r.ThumbprintList, "thumbprint", nil, "SHA-1 certificate thumbprint, which Lockstep stores but "+
+		"does not check; repeatable")
 	tagVar(cmd, &r.Tags)
 	var signIn signInFlags
 	signIn.define(cmd)
@@ -155,8 +155,8 @@ func (a commands) oidcUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace an issuer's keys, CA, client secret or scopes",
 		Long: `Replaces the settings you specify, without interrupting logins. To rotate the
 issuer's keys, keep the old and new keys in one file until the last token signed
-with an old key has expired. The command also requires permission to delete and
-create the provider.`,
+with an old key has expired. An update counts as replacing the provider, so you
+also need permission to delete and create the provider.`,
 		Example: `  lockstep oidc-provider update offline.internal --jwks-file jwks.json
   lockstep oidc-provider update k8s.internal --ca-file ca.pem
   lockstep oidc-provider update offline.internal --jwks-file=
@@ -307,7 +307,8 @@ func (a commands) anchorUpdate() *cobra.Command {
 		Long: `Replaces the CA certificates, the mappings or both, without interrupting logins.
 To rotate a CA, put the old and new certificates in one file (they may share a
 name) until all clients have switched. --map works as in 'trust-anchor create'.
-The command also requires permission to delete and create the trust anchor.
+An update counts as replacing the trust anchor, so you also need permission to
+delete and create the trust anchor.
 
 Credentials already issued by AssumeRole stay valid. To revoke them, run
 'lockstep role revoke-sessions' for each role in the mappings.`,

@@ -91,8 +91,8 @@ func (a commands) roleUpdate() *cobra.Command {
 --claim-tag replaces all claim tags; existing sessions keep their tags.
 
 --token-ttl sets the lifetime of Vault tokens. It also limits the duration of
-the role's sessions in the other APIs. Renewal extends a token only if the role
-also has a longer --token-max-ttl, or --token-periodic.`,
+the role's sessions in the other APIs. To let clients extend a token by renewing
+it, either set --token-max-ttl higher than --token-ttl, or set --token-periodic.`,
 		Example: `  lockstep role update shop --max-session 4h
   lockstep role update shop --description=
   lockstep role update ci --role-id ci --token-ttl 20m --token-max-ttl 4h`}

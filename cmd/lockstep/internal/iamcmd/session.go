@@ -53,7 +53,7 @@ credential_process = lockstep assume-role ROLE --session-name NAME --credential-
 	f.StringArrayVar(&o.request.PolicyARNs, "policy-arn", nil, "managed policy as session policy, repeatable")
 	tagVar(cmd, &o.request.Tags)
 	f.StringArrayVar(&o.request.TransitiveTagKeys, "transitive-tag", nil,
-		"key of a --tag that chained sessions inherit, repeatable")
+		"name of a session tag (--tag) that persists through role chaining, repeatable")
 	f.StringVar(&o.request.ExternalID, "external-id", "", "the external ID that the trust policy asks for")
 	f.StringVar(&o.tokenFile, "web-identity-token-file", "", "file with the token of an OpenID Connect issuer, - for standard input")
 	o.format = credentialFormatFlags(cmd)

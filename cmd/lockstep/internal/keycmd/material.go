@@ -48,7 +48,7 @@ func (o *importFlags) register(cmd *cobra.Command) {
 			"automatically)")
 	cli.Complete(cmd, "type", []string{"NEW", "EXISTING"})
 	f.StringVar(&o.request.KeyMaterialDescription, "description", "", "description of the material")
-	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: ID that the material must match")
+	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: ID of the material to reimport")
 }
 
 func (o *importFlags) fillRequest(key string, now time.Time) error {
@@ -110,12 +110,11 @@ func (a commands) importMaterial() *cobra.Command {
 		Use: "import KEY --material FILE", Short: "Import your own material into a key of origin EXTERNAL",
 		Args: cli.Exactly("KEY"),
 		Long: `Asks the node for a wrapping key, encrypts the material with it on this machine
-and imports it. FILE holds the bytes of a symmetric key (32 of them for
-SYMMETRIC_DEFAULT), or a private key in PEM, DER, OpenSSH format or JWK; "-" is
-standard input. For other forms, and for keys with a passphrase, the error
-message shows how to import the file. Keep your own copy of the material. If the
-imported material expires or is deleted, you must import it again to use the
-key.
+and imports it. FILE holds a raw symmetric key (32 bytes for SYMMETRIC_DEFAULT),
+or a private key in PEM, DER, OpenSSH or JWK format; "-" is standard input. If
+the file has another format or a passphrase, the command fails and explains how
+to import it. Keep your own copy of the material. If the imported material
+expires or is deleted, you must import it again to use the key.
 
 If the material is on an offline machine, use 'lockstep key import-parameters' and
 'lockstep key import-material' instead.
@@ -281,7 +280,7 @@ func (a commands) publicKey() *cobra.Command {
 	var format, file string
 	cmd := &cobra.Command{
 		Use: "public-key KEY", Short: "Print the public key of an asymmetric key", Args: cli.Exactly("KEY"),
-		Long: "Prints the public key of an asymmetric key, SubjectPublicKeyInfo in PEM or DER.\n\n" + cli.KeyHelp,
+		Long: "Prints the public key of an asymmetric key as a PEM or DER SubjectPublicKeyInfo.\n\n" + cli.KeyHelp,
 		Example: `  lockstep key public-key alias/signer --out signer.pub.pem
   lockstep key public-key alias/signer --format der --out signer.pub.der`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -139,10 +139,10 @@ func (a commands) generateAndCheck(c *client.Client, ctx context.Context, r *kms
 func (a commands) revokeObject() *cobra.Command {
 	r := &kms.DeactivateObjectRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "revoke ID", Short: "Mark an object as deactivated or compromised",
-		Long: `Revokes a KMIP object, so that it can no longer be used for encryption. Products
-that check the object's state, such as MongoDB, shut down. Clients can still
-fetch the object and decrypt with it. To block a client completely, use
-'lockstep kmip client revoke'.`,
+		Long: `Revokes a KMIP object, so that it can no longer be used for encryption. MongoDB
+and other products that check the object's state shut down when they detect the
+revocation. Clients can still fetch the object and decrypt with it. To block a
+client completely, use 'lockstep kmip client revoke'.`,
 		Example: "  lockstep kmip revoke " + exampleID})
 	cmd.Flags().BoolVar(&r.Compromised, "compromised", false, "record that the value may have been disclosed")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeactivateObject, (*client.Client).DeactivateObject), r,
@@ -153,10 +153,10 @@ func (a commands) restore() *cobra.Command {
 	r := &kms.RestoreObjectRequest{}
 	cmd := &cobra.Command{Use: "restore ID", Short: "Restore an object that a client has destroyed",
 		Long: `Restores an object within 30 days of its destruction, with its previous ID, name
-and state. After 30 days, you can recover it only from a backup. There is one
-exception to the 30-day limit. When a node rejoins after a failover or recovery,
-objects that were destroyed only on that node can be hidden from clients instead
-of being destroyed in the cluster. You can restore these hidden objects at any
+and state. After 30 days, you can recover it only from a backup. The 30-day
+limit does not apply to an object that was destroyed only on a node that missed
+a failover or recovery. When that node rejoins, the cluster may hide the object
+from clients, but does not erase it. You can restore a hidden object at any
 time.`,
 		Example: "  lockstep kmip restore " + exampleID}
 	cmd.Flags().BoolVar(&r.Active, "active", false, "also reactivate the object; MongoDB requires an active key")

@@ -39,10 +39,10 @@ func (a commands) login() *cobra.Command {
 	cmd := &cobra.Command{Use: "login [ROLE]", Short: "Log in at your identity provider, in a browser",
 		Args: cobra.MaximumNArgs(1),
 		Long: `Opens the console in a browser, where you sign in at your account's identity
-provider and confirm the login. Later commands use the role's session until it
-expires, and the audit log shows them under your name. Credentials in the
-environment override a login. 'lockstep credentials' passes the session to AWS
-and Vault clients.
+provider and confirm the login. You get a session for ROLE, which later commands
+use until it expires. The audit log records their requests under your name.
+Credentials in the environment override a login. To use the session in AWS and
+Vault clients, run 'lockstep credentials'.
 
 ROLE is a name or an ARN; the default is the profile's role. If you run the
 command over SSH, open the printed address in your local browser, and paste the

@@ -39,7 +39,7 @@ type setting struct {
 
 func settingsOf(p *profile.Profile) []setting {
 	return []setting{
-		{"from", "`path` of a profile that supplies the settings you leave out", &p.From, true},
+		{"from", "`path` of a base profile to inherit settings from", &p.From, true},
 		{"cacert", "PEM `file` of the CA that signed the nodes' certificates", &p.CACert, true},
 		{"client-cert", "PEM `file` of a client certificate", &p.ClientCert, true},
 		{"client-key", "PEM `file` of the client certificate's private key", &p.ClientKey, true},

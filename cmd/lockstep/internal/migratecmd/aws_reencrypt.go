@@ -73,8 +73,8 @@ re-encryption failed. To retry the failures, pass that output to --lines.`,
 	f.StringArrayVar(&pairs, "context", nil, "encryption context NAME=VALUE, repeatable")
 	f.StringVar(&lines, "lines", "", "`file` of JSON lines, or - for standard input")
 	f.StringVar(&e.destinationKey, "key", "", "Lockstep key (default: the key migrated from the ciphertext's AWS key)")
-	f.StringVar(&e.sourceKey, "source-key", "", "AWS key; required for RSA")
-	cli.EnumVar(cmd, &e.algorithm, "algorithm", kms.EncryptionAlgorithms, "encryption algorithm of both keys; "+
+	f.StringVar(&e.sourceKey, "source-key", "", "AWS KMS key to decrypt with; required for RSA keys")
+	cli.EnumVar(cmd, &e.algorithm, "algorithm", kms.EncryptionAlgorithms, "algorithm to decrypt and re-encrypt with; "+
 		"required for RSA")
 	return cli.Calls(cmd, kms.OpGetResources.Name, kms.OpEncrypt.Name, kms.OpDecrypt.Name)
 }

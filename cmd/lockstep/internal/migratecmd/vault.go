@@ -68,15 +68,15 @@ func (a commands) vault() *cobra.Command {
 	ways := []string{vaultByWrapping, vaultByExport, vaultByBackup}
 	cmd := &cobra.Command{Use: "vault [NAME...]", Short: "Copy keys and secrets from Vault or OpenBao",
 		Long: `Copies the transit keys and KV entries of all mounts, with their versions, to
-the same paths in Lockstep, and reports the Vault policies and roles. With NAME,
---mount, --prefix or --file, it copies only transit keys, into the mount named
-transit.
+the same paths in Lockstep, and reports the Vault policies and roles. If you
+specify key names, --mount, --prefix or --file, the command copies only transit
+keys, and puts them in the Lockstep mount named transit.
 
 It reads VAULT_ADDR, VAULT_TOKEN (or ~/.vault-token), VAULT_NAMESPACE,
 VAULT_CACERT, VAULT_CAPATH, VAULT_CLIENT_CERT and VAULT_CLIENT_KEY. Keys must be
 exportable in Vault, and --by selects how they are transferred:
 
-  wrapped  encrypted for this cluster, under a temporary public key in Vault
+  wrapped  encrypted by Vault with a temporary public key from this cluster
   export   in plaintext through this machine
   backup   in plaintext, with retired versions; requires allow_plaintext_backup
 
@@ -92,10 +92,13 @@ The following are reported, but do not change the exit status:
 - HMAC keys that are not copied because you omitted --hmac
 - retired versions (below min_decryption_version) and soft-deleted versions
 - key rotation schedules and deletion_allowed
-- ciphertexts that are longer in Lockstep than in Vault
-- policies and roles, unless you specify --draft
-- missing roles, secret IDs and namespaces, unless you specify --verify
-- items that you may not read or copy, unless you specify --only or --verify`,
+- the warning that Lockstep produces longer ciphertexts than Vault
+
+The following cause exit status 1 only with the flags shown:
+
+- --draft: policies and roles that the script cannot reproduce exactly
+- --verify: roles, secret IDs and namespaces that are missing in Lockstep
+- --only or --verify: items that you lack permission to read or copy`,
 		Example: `  lockstep migrate vault --dry-run --draft access.sh
   lockstep migrate vault
   lockstep migrate vault --verify
@@ -138,10 +141,10 @@ The following are reported, but do not change the exit status:
 			"with other methods, also store each HMAC key as a separate key named NAME-hmac")
 	f.BoolVar(&o.noVersionKeys, "no-version-keys", false,
 		"do not create separate keys (NAME-vN) for older versions of signing, RSA and HMAC keys; applies only if the "+
-			"cluster is upgraded to level 3 or later")
+			"cluster is at feature level 3 or later")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
-	f.BoolVar(&o.verify, "verify", false, "compare keys, secrets and access; change nothing")
+	f.BoolVar(&o.verify, "verify", false, "compare keys, secrets and access rules with Vault; change nothing")
 	f.StringSliceVar(&o.accepted, "accept", nil, "with --verify, do not fail on the differences that have these "+
 		"`IDs` in the report")
 	for _, other := range []string{"dry-run", "draft", "file"} {

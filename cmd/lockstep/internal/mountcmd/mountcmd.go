@@ -91,10 +91,10 @@ Lockstep alias alias/transit:PATH:NAME. A new KV version 1 mount keeps each
 secret's last 10 values.
 
 If secrets already exist under PATH/, the new mount must be a KV mount, and
-those secrets become part of it. This works only for a top-level path (jobs, but
-not team/jobs), or when you re-enable a mount that was disabled. To apply
---drop-oldest or --kv-version 1 to existing secrets, enable the mount without
-these flags and then use 'mount tune'.`,
+those secrets become part of it. In this case, PATH must be either a top-level
+path (such as jobs, not team/jobs) or the path of a mount that was disabled. To
+apply --drop-oldest or --kv-version 1 to existing secrets, enable the mount
+without these flags and then use 'mount tune'.`,
 		Example: "  lockstep mount enable team/transit --type transit\n" +
 			"  lockstep mount enable jobs --type kv --max-versions 10"}
 	cmd.Flags().StringVar(&r.Type, "type", "", "transit or kv")
@@ -160,9 +160,9 @@ func (a commands) disable() *cobra.Command {
 	r := &kms.MountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "disable PATH", Short: "Disable a mount that holds no keys or secrets",
 		Long: `Removes a mount and its settings. The command fails while the mount holds a key
-or a secret. Deleted KV version 1 secrets do not block the command, and
-'secret undelete' still restores them. A mount that works without being enabled,
-such as transit, stays available and loses only its settings.`,
+or a secret. In a KV version 1 mount, deleted secrets do not count, and you can
+still restore them afterwards with 'secret undelete'. A mount that works without
+being enabled, such as transit, stays available and loses only its settings.`,
 		Example: "  lockstep mount disable team/transit"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteMount, (*client.Client).DeleteMount), r,
 		pathInto(&r.Path), cli.PrintSentence(func() string { return r.Path + " is disabled." }))

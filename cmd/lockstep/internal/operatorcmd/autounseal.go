@@ -55,7 +55,7 @@ func printAutoUnseal(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 func (a commands) autoUnsealAdd() *cobra.Command {
 	g := &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
-		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node",
+		Use: "add [SHARE...]", Short: "Enable auto-unseal with a node's configured provider",
 		Args: keyshares.Args,
 		Long: `Enables auto-unseal. The provider comes from the auto_unseal setting of the first node in --addr. This
 requires a threshold of key shares, because anyone who can use the provider and has a data directory or backup can

@@ -26,7 +26,8 @@ those backups. This command shows whether each node has copies from before the d
 removed. If a node does not respond, its status is shown as "not known".
 
 KEY is the ID or ARN of a deleted key. Without KEY, the command lists the keys deleted in the last seven days.
-Older deletions are looked up in the audit log. Manual backups and disk images are not tracked.`,
+For a key that was deleted earlier, specify KEY, and the command finds the deletion in the audit log. Manual backups
+and disk images are not tracked.`,
 		Example: "  lockstep operator destruction status\n  lockstep operator destruction status 1234abcd-12ab-34cd-56ef-1234567890ab",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()

@@ -68,7 +68,7 @@ operator's client certificate (--client-cert, --client-key) instead of an access
 func (a commands) operatorAllow() *cobra.Command {
 	var r kms.AllowMemberRequest
 	cmd := &cobra.Command{
-		Use: "allow NAME", Aliases: []string{"add"}, Short: "Let a new or removed node join ('add' is the same)",
+		Use: "allow NAME", Aliases: []string{"add"}, Short: "Let a new or removed node join (alias: add)",
 		Long: `Allows a node to join if it is new, was removed, or has a new certificate key. After you run this
 command, add the address of any cluster member to the peers setting of the joining node, and start that node. The node
 joins automatically, and becomes a voter once it has caught up.
@@ -88,7 +88,7 @@ status output of the removed node show the exact command to run.`,
 func (a commands) operatorRemove() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "remove NAME", Short: "Remove a node, and block its name and certificate key", Args: cli.Exactly("NAME"),
+		Use: "remove NAME", Short: "Remove a node and prevent it from rejoining", Args: cli.Exactly("NAME"),
 		Long: `Removes a node and reports how many failures the cluster can then survive. On a terminal it asks for
 confirmation. The node seals itself when it learns of its removal. With --wait all, the command returns only after the
 node has stopped serving requests. A reachable node stops immediately. An unreachable node stops when its lease (its

@@ -75,7 +75,10 @@ func printSealStatus(w io.Writer, s client.SealStatus) {
 
 func (a commands) operatorCancel() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cancel-unseal ATTEMPT_ID", Short: "Discard the shares submitted so far", Args: cli.Exactly("ATTEMPT_ID"),
+		Use: "cancel-unseal ATTEMPT_ID", Short: "Cancel an unseal attempt and discard its key shares",
+		Args: cli.Exactly("ATTEMPT_ID"),
+		Long: `Cancels an unseal attempt, and discards the key shares submitted so far. ATTEMPT_ID is the ID that
+'lockstep operator unseal' printed.`,
 		Example: "  lockstep operator cancel-unseal 6f1b7d0c0f0a4f4e8a540d8f2c9f1e11",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/recipient"
 )
 
-const recipientHelp = "encrypt one share to these public keys (age or SSH format, or a file of keys); repeat for " +
-	"each share holder"
+const recipientHelp = "age or SSH public key to encrypt a share with, or a file of one holder's public keys; " +
+	"repeat for each share holder"
 
 const maxKeysFileBytes = 1 << 20
 

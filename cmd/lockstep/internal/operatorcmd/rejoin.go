@@ -31,7 +31,7 @@ func (a commands) siteRejoin(help string) *cobra.Command {
 	var r ceremony.RejoinSiteRequest
 	g := &keyshares.Collector{App: a.App, Yes: &r.Yes}
 	cmd := &cobra.Command{
-		Use: "rejoin SITE [SHARE...]", Short: "Bring back a site that a failover left behind",
+		Use: "rejoin SITE [SHARE...]", Short: "Bring back a site after a failover to another site",
 		Args: cli.AtLeast("SITE"),
 		Long: help + `
 

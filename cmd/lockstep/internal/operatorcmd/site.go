@@ -35,7 +35,7 @@ leader. Use 'failover' if the site with the voters is lost.`,
 func (a commands) siteBound() *cobra.Command {
 	var r kms.SetSiteBoundRequest
 	cmd := &cobra.Command{
-		Use: "bound SITE DURATION", Short: "Set how long a site serves while it is cut off",
+		Use: "bound SITE DURATION", Short: "Set how long a disconnected site keeps serving requests",
 		Long: `Sets a site's revocation bound: how long its nodes keep serving cryptographic requests while the site
 is disconnected, from 1s to 7d. During that time, the nodes still accept keys and credentials that were revoked after
 the site was disconnected. Specify 'default' to use the cluster's revocation_bound setting.

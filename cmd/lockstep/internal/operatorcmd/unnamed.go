@@ -24,7 +24,7 @@ After the failover, the cluster lacks any changes that had not been replicated t
 revocations. The command shows the period from which changes may be missing, and asks for confirmation. Nodes that do
 not participate in the failover are reported as "left behind". Keep their data directories, so that you can recover
 the missing changes later with
-'lockstep operator rejoin'.`), "Continue with the surviving nodes when the majority is lost")
+'lockstep operator rejoin'.`), "Fail over to the surviving nodes after quorum is lost")
 }
 
 func (a commands) operatorRejoin() *cobra.Command {
@@ -33,7 +33,7 @@ or recovery). First start those nodes with their old data directories. Keys and 
 are copied to the cluster. Access that was revoked on those nodes is also revoked in the cluster, and you can undo
 each of these revocations. The nodes then rejoin with their previous voting roles. If your nodes are assigned to
 sites, use 'lockstep operator site rejoin'.`),
-		"Bring back the nodes that a failover or recovery left behind")
+		"Bring back the nodes that missed a failover or recovery")
 }
 
 // forUnnamedSite turns a command whose first argument is a site into the same command for the unnamed site.

@@ -30,9 +30,9 @@ func (a commands) operatorUnseal() *cobra.Command {
 Enter the share at a hidden prompt, on standard input (one share per line), or as an argument. Other users of this
 machine can see arguments while the command runs.
 
-With --cluster, the node that receives the shares relays them to every sealed node. An unsealed node can also relay
-shares. The command then lists the nodes that are still sealed after a few seconds. It fails if you submitted the
-threshold number of shares and a node is still waiting for more.`,
+With --cluster, the node that receives the shares relays them to every sealed node. This works even if the receiving
+node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. The command fails
+if you submitted enough shares to unseal, but a node has not received them all.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -141,7 +141,7 @@ func patched(old, changes []byte, remove []string) ([]byte, error) {
 }
 
 func (a commands) rollback() *cobra.Command {
-	cmd := &cobra.Command{Use: "rollback NAME", Short: "Write an earlier version of a secret as the newest",
+	cmd := &cobra.Command{Use: "rollback NAME", Short: "Copy an earlier version of a secret into a new version",
 		Long: `Copies the value of an earlier version into a new version. If another client
 updates the secret while the command is running, the command fails without
 writing. Without --cas, the command also needs permission to describe the

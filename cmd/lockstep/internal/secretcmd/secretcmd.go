@@ -50,7 +50,7 @@ specify. To keep the secret's other fields, use 'lockstep secret patch'.
 The command warns you if the new version omits fields that the previous version
 had. To find these fields, it tries to read the previous version, so the audit
 log shows a read after the write. With JSON input or --random, this check runs
-only at a terminal.
+only if the output goes to a terminal.
 
 If you omit --key, an existing secret is encrypted under the same key as before.
 A new secret is encrypted under alias/kv/MOUNT if that alias exists, and

@@ -41,12 +41,13 @@ HOST is the DNS name or IP address under which clients and the other nodes reach
 the node. By default, the node listens on port 8200 for API clients, 8300 for
 other nodes, 8400 for Vault clients, and 5696 for KMIP clients. If you specify
 HOST:PORT or [IPV6]:PORT, these four ports are PORT, PORT+100, PORT+200 and
-PORT+300 instead. Nodes that share a machine keep their data in their own
-folders.
+PORT+300 instead. If several nodes share a machine, each node stores its data
+next to its config.yaml instead of in /var/lib/lockstep.
 
 To assign a node to a site, such as a data center, use NAME=HOST@SITE. If the
-cluster begins with three sites or more, every node votes. Otherwise the nodes
-at the first node's site vote, and the other nodes are non-voting replicas.
+initial nodes span three or more sites, every node is a voter. Otherwise, the
+voters are the nodes at the first site that you list, and the other nodes are
+non-voting replicas.
 
 No file is ever overwritten. Run the command again to finish an interrupted run, or with a new NAME to add a node.`,
 		Example: `  lockstep setup --out prod kms1=10.0.0.1 kms2=10.0.0.2 kms3=10.0.0.3
