@@ -28,7 +28,7 @@ const (
 	CodeInvalidKeyID     Code = "invalid_key_id"
 	CodeInvalidARN       Code = "invalid_arn"        // the ARN is malformed or belongs to another service
 	CodeInvalidAliasName Code = "invalid_alias_name" // the name is not a valid alias name
-	CodeInvalidMarker    Code = "invalid_marker"     // the marker is not a next_marker returned by this listing
+	CodeInvalidMarker    Code = "invalid_marker"     // the pagination marker did not come from this list operation
 	// a tag is reserved or too long, or there are too many tags
 	CodeInvalidTag Code = "invalid_tag"
 	// the policy cannot be parsed; the message gives the line and column
@@ -40,7 +40,7 @@ const (
 	CodeExpiredImportToken Code = "expired_import_token"
 	// the key material is not the material that this key requires
 	CodeIncorrectKeyMaterial Code = "incorrect_key_material"
-	// the token is not from an issuer that the account trusts, or lacks a claim
+	// the web identity token is not from an issuer that the account trusts, or lacks a required claim
 	CodeInvalidIdentityToken Code = "invalid_identity_token"
 	// the token issuer's keys could not be fetched; a retry may succeed
 	CodeIssuerUnreachable Code = "issuer_unreachable"
@@ -55,7 +55,7 @@ const (
 	// the key share is well-formed, but is not the value that was issued
 	CodeShareWrong      Code = "share_wrong"
 	CodeUnauthenticated Code = "unauthenticated" // the credentials are missing or wrong
-	// the change is irreversible and needs approval; retry after approvers sign the approval request in the message
+	// the change is irreversible and needs approval; retry after approvers sign the request named in the error message
 	CodeApprovalRequired Code = "approval_required"
 	// no policy or grant allows the request, or a policy denies it
 	CodeAccessDenied     Code = "access_denied"
@@ -63,7 +63,7 @@ const (
 	CodeMethodNotAllowed Code = "method_not_allowed" // the path does not accept this HTTP method
 	// the key is disabled and cannot be used until it is enabled
 	CodeKeyDisabled     Code = "key_disabled"
-	CodeInvalidState    Code = "invalid_state"     // the key's state or kind does not allow the operation
+	CodeInvalidState    Code = "invalid_state"     // the key's state or type does not allow the operation
 	CodeInvalidKeyUsage Code = "invalid_key_usage" // the key's usage or spec does not allow the operation or algorithm
 	CodeAlreadyExists   Code = "already_exists"    // a resource with this name already exists
 	// the request conflicted with a concurrent change each time that the node tried it; nothing was changed
@@ -78,7 +78,7 @@ const (
 	CodeUnsupportedEncoding Code = "unsupported_encoding" // the body is compressed, which is not supported
 	// a size or count limit is exceeded; reduce the request, free capacity or raise the limit before you retry
 	CodeLimitExceeded Code = "limit_exceeded"
-	// there are too many requests, or the cluster's storage for the results of idempotent requests is full
+	// there are too many requests, or the cluster has no room to store more responses for idempotent retries
 	CodeThrottled      Code = "throttled"
 	CodeNotInitialized Code = "not_initialized" // the cluster is not initialized yet
 	CodeSealed         Code = "sealed"          // the node is sealed and needs key shares to be unsealed

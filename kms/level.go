@@ -5,7 +5,7 @@ import "time"
 // CodeLevelNotTaken refuses a request that needs a format level which the cluster has not taken yet. The request would
 // store or send data that the previous release does not understand. That release may still run on some nodes, or be
 // needed for a rollback.
-const CodeLevelNotTaken Code = "level_not_taken" // the feature requires finalizing the cluster upgrade
+const CodeLevelNotTaken Code = "level_not_taken" // the feature is unavailable until the cluster upgrade is finalized
 
 func init() { classByCode[CodeLevelNotTaken] = ClassState }
 

@@ -95,8 +95,8 @@ var removals = []struct {
 			"command again and specify those approvers. To turn approvals off, run `lockstep approval disable`."},
 	{[]string{"approval disable"},
 		"Unless you pass `--yes`, the command lists the deletions that are waiting for approval and asks for " +
-			"confirmation. To recover a deleted key from an earlier backup, run `lockstep operator snapshot merge " +
-			"FILE --key KEY`."},
+			"confirmation, because those deletions will proceed without approval. To recover a deleted key from an " +
+			"earlier backup, run `lockstep operator snapshot merge FILE --key KEY`."},
 	{[]string{"approval approve"},
 		"The command asks for confirmation unless you pass `--yes`. To stop an approved request that has not been " +
 			"carried out yet, run `lockstep approval reject`."},
@@ -130,7 +130,8 @@ var removals = []struct {
 			"this command with that file. To recover only keys and secrets, pass the file to `lockstep operator " +
 			"snapshot merge`."},
 	{[]string{"operator snapshot release"},
-		"To recover a destroyed key from an earlier backup, run `lockstep operator snapshot merge FILE --key KEY`. " +
+		"The resumed deletions destroy keys and KMIP objects when they are due. To recover a destroyed key from an " +
+			"earlier backup, run `lockstep operator snapshot merge FILE --key KEY`. " +
 			"To recover a KMIP object, use `--secret ID` in place of `--key KEY`."},
 	{[]string{"operator recover"},
 		"The command does not change the data directories of the other nodes, and it pauses scheduled key " +
@@ -156,8 +157,8 @@ var removals = []struct {
 		"With `--all`, the command asks for confirmation. You cannot accept an item after you dismiss it. If you " +
 			"need the change later, make it manually."},
 	{[]string{"operator init"},
-		"`--again` invalidates the key shares from the previous initialization. No keys are lost, because you cannot " +
-			"create keys before the cluster is first unsealed."},
+		"`--again` invalidates the key shares from the previous initialization. No keys are lost, because `--again` " +
+			"works only before the cluster is first unsealed, when no keys exist yet."},
 	{[]string{"operator rekey finish"},
 		"Restoring a backup taken before the rekey still requires the old key shares. A finished rekey cannot be " +
 			"undone. To change the shares again, start a new rekey."},
@@ -181,7 +182,7 @@ var removals = []struct {
 	{[]string{"operator level take"},
 		"Finalizing an upgrade does not delete any data, but it cannot be undone."},
 	{[]string{"cert renew"},
-		"To restore the previous certificate, copy `FILE.old` over `FILE`."},
+		"The previous certificate is saved with the suffix `.old`. To restore it, copy `FILE.old` over `FILE`."},
 	{[]string{"dev"},
 		"Without `--data`, all keys in the development cluster are lost permanently when the command exits."},
 	{[]string{"account suspend"},
@@ -238,7 +239,7 @@ var removals = []struct {
 		"To restore the previous trust policy, look it up in the audit log and run this command again with that " +
 			"policy."},
 	{[]string{"oidc-provider remove-client-id"},
-		"To accept the audience again, run `lockstep oidc-provider add-client-id`."},
+		"To accept tokens for this client ID (audience) again, run `lockstep oidc-provider add-client-id`."},
 	{[]string{"role update", "oidc-provider set-thumbprints"},
 		"To undo the change, look up the previous values in the audit log and run this command again with those " +
 			"values."},

@@ -18,8 +18,9 @@ const (
 	maxKeys       = "max_keys_per_account"
 	destroy       = "destroy unused versions with 'lockstep secret destroy'"
 	deleteID      = "delete unused ones with 'lockstep role secret-id delete', and give new ones a lifetime"
-	deleteInlines = "remove unused ones with 'lockstep user policy delete', or the same command for a role or group"
-	endRequests   = "rerun the commands that have been approved, or ask an approver to run 'lockstep " +
+	deleteInlines = "remove unused inline policies with 'lockstep user policy delete', or the same command for a " +
+		"role or group"
+	endRequests = "complete approved requests by rerunning their commands, or ask an approver to run 'lockstep " +
 		"approval reject'"
 	endTokens = "revoke all tokens of a role with 'lockstep role revoke-sessions'; its clients must log in " +
 		"again. To stay below the limit, shorten the token lifetime with 'lockstep role update --token-ttl 1h'"

@@ -34,7 +34,7 @@ type Node struct {
 
 	ClientCertificates bool     `yaml:"client_certificates" help:"let API clients authenticate with TLS certificates"`
 	Console            bool     `yaml:"console" help:"serve the web console at /ui/"`
-	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests with a faster parser than net/http"`
+	LeanHTTP           bool     `yaml:"lean_http" help:"use a faster HTTP parser than Go's for simple requests"`
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"proxy IPs or CIDRs trusted for X-Forwarded-For"`
 	IssuerHosts        []string `yaml:"issuer_hosts" help:"allowed hosts, addresses and CIDRs of OpenID Connect issuers; if empty, all are allowed except link-local addresses and the nodes' own ports"`
 
@@ -44,7 +44,7 @@ type Node struct {
 	KeyStoreCertFile string `yaml:"key_store_cert_file" help:"PEM file of a client certificate for key stores"`
 	KeyStoreKeyFile  string `yaml:"key_store_key_file" help:"PEM private key for key_store_cert_file"`
 
-	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"also use HTTPS_PROXY for OIDC and key stores"`
+	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"use HTTPS_PROXY for OIDC and key stores too"`
 
 	PeerListen string   `yaml:"peer_listen" help:"listen address for other nodes (Raft, RPC and gossip)"`
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port at which the other nodes reach this one"`
@@ -58,14 +58,14 @@ type Node struct {
 
 	LevelSoak time.Duration `yaml:"level_soak" help:"time from upgrading the last node until the upgrade is finalized"`
 
-	InitToken string `yaml:"init_token" help:"token required for non-loopback 'operator init'" secret:"true"`
+	InitToken string `yaml:"init_token" help:"token required to run 'operator init' remotely" secret:"true"`
 
 	MetricsListen string `yaml:"metrics_listen" help:"address for unauthenticated HTTP /metrics; off if empty"`
 	MetricsToken  string `yaml:"metrics_token" help:"bearer token that enables /metrics on api_listen" secret:"true"`
-	MetricsKeys   int    `yaml:"metrics_keys" help:"how many of the most used keys get their own usage series"`
+	MetricsKeys   int    `yaml:"metrics_keys" help:"how many of the most used keys get their own metric series"`
 
 	Partition         string   `yaml:"partition" help:"ARN partition"`
-	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit ID of the operator account"`
+	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit ID of the account that runs the cluster"`
 	Regions           []string `yaml:"regions" help:"regions served; the first is the default"`
 
 	AutoUnseal string `yaml:"auto_unseal" help:"provider that unseals the node: aws-kms:, exec:, file:, peer: or tpm:"`
@@ -120,7 +120,7 @@ type Audit struct {
 	RequireFile bool `yaml:"require_file" help:"require each record to reach a regular file, to avoid losing records"`
 
 	MaxSize  int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 means never"`
-	MaxAge   time.Duration `yaml:"max_age" help:"rotation interval, counted from midnight UTC; 0 means never"`
+	MaxAge   time.Duration `yaml:"max_age" help:"file rotation interval, counted from midnight UTC; 0 means never"`
 	Retain   time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 means forever"`
 	Compress bool          `yaml:"compress" help:"compress all rotated audit files except the newest with gzip"`
 
@@ -141,13 +141,13 @@ type Log = logs.Config
 type Raft struct {
 	HeartbeatTimeout time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
 	ElectionTimeout  time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
-	CommitTimeout    time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
+	CommitTimeout    time.Duration `yaml:"commit_timeout" help:"delay between batches sent to a lagging follower"`
 
 	TrailingLogs uint64 `yaml:"trailing_logs" help:"log entries to keep after a snapshot, for slow followers"`
 
 	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept after a snapshot; 0 means no limit"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"new log entries needed to trigger a snapshot"`
-	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"log bytes that trigger a snapshot; 0 means no limit"`
+	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"new log bytes that trigger a snapshot; 0 disables"`
 	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
 }

@@ -187,7 +187,8 @@ var nodeMetrics = []metricDef{
 	gauge("applied_index", "Raft index of the last command that this node has applied.", number(func(s *State) uint64 { return s.Applied })),
 	gauge("opened_index", "Raft index up to which this node has decrypted the state; 0 while it is sealed.",
 		number(func(s *State) uint64 { return s.Opened })),
-	gauge("unreadable_records", "Live records that this node cannot decrypt; omitted while it is sealed.",
+	gauge("unreadable_records",
+		"Stored records that this node cannot decrypt, excluding deleted ones; omitted while sealed.",
 		number(func(s *State) int { return s.Unreadable })),
 	gauge("old_key_records",
 		"Number of stored records that have not yet been re-encrypted after a rekey; omitted while sealed.",
@@ -326,7 +327,7 @@ var workMetrics = []metricDef{
 	gauge("memory_used_bytes", "Memory in use after the last garbage collection.",
 		number(func(s *State) int64 { return s.Memory.Used })),
 	gauge("memory_swap_bytes",
-		"Size of the swap space that this node's memory can be written to, excluding dm-crypt and zram "+
+		"Size of the swap space that could expose this node's memory on disk. Excludes dm-crypt and zram "+
 			"devices; Linux only.",
 		number(func(s *State) int64 { return s.Memory.Swap })),
 	counter("memory_shed_total", "Requests refused because this node was short of memory.",

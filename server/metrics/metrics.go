@@ -85,7 +85,7 @@ func New(o Options) *Metrics {
 		requests: newRequests(o.Doors), crypto: newCryptoCounters(), uses: newKeyUses(o.Keys, o.Now),
 		pending: newPendingUses(min(o.Keys, 1)*maxPendingDeletionSeries, o.ToBeDeleted),
 		doorRefused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_door_refused_total",
-			Help: "Requests refused before they reached an operation, by API (the door label) " +
+			Help: "Requests rejected before being dispatched to an operation, by API (the door label) " +
 				"and outcome."}, []string{"door", "outcome"}),
 		scheduled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_scheduler_done_total",
 			Help: "Number of scheduled key operations that this node ran as the leader, by CloudTrail event name " +
@@ -128,7 +128,7 @@ func buildInfo(o Options) prometheus.Collector {
 
 func lostLines(o Options) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "lockstep_stderr_lost_lines_total",
-		Help: "Log lines that this node dropped because its standard error was not read."},
+		Help: "Log lines that this node dropped because nothing was reading its standard error."},
 		func() float64 { return float64(o.LostLines()) })
 }
 

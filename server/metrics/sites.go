@@ -36,8 +36,8 @@ var siteMetrics = []metricDef{
 			"that returned after a failover or recovery.",
 		number(func(s *State) int { return s.OpenItems })),
 	gauge("uncompared_states",
-		"Number of saved node states whose merge, in the last 30 days, may have omitted changes. Tracking omitted "+
-			"changes requires storage format level 5.",
+		"Number of merges of a rejoining node's data in the last 30 days that may have omitted changes. Tracking "+
+			"omitted changes requires storage format level 5.",
 		number(func(s *State) int { return s.Uncompared })),
 	siteGauge("members", "Members at a site", func(s kms.Site) int { return len(s.Nodes) }),
 	siteGauge("members_healthy", "Healthy members at a site", func(s kms.Site) int { return s.Up }),
