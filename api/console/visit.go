@@ -171,8 +171,8 @@ func (v *visit) describeLateNodes() (said string) {
 	}
 	for _, s := range v.door.Sites(v.q.Context()).Sites {
 		if len(s.Unfenced) > 0 {
-			said += " Nodes" + sitename.At(s.Name) + " were left behind by a failover, and may serve the old state " +
-				"while they run."
+			said += " Nodes" + sitename.At(s.Name) + " were left behind by a failover or recovery, and may serve " +
+				"the old state while they run."
 		} else if s.ServesUntil != nil {
 			said += " Nodes" + sitename.At(s.Name) + " are unreachable, and may serve the old state until " +
 				s.ServesUntil.Format("2006-01-02 15:04 MST") + "."

@@ -123,7 +123,7 @@ groups:
         annotations:
           summary: "{{ $value }} records are still encrypted with keys that a rekey has replaced"
           description: "No record has been re-encrypted for an hour, according to {{ $labels.instance }}. The old keys stay in use until all records are re-encrypted."
-          runbook: "Search the leader's log for 're-encrypting records' to find the error. Run 'lockstep operator rekey status' to see how many records remain."
+          runbook: "Search the leader's log for 'scheduled work failed' to find the error. Run 'lockstep operator rekey status' to see how many records remain."
   - name: lockstep-sites
     rules:
       - alert: LockstepSiteAway

@@ -63,7 +63,7 @@ func Verify(keys map[string]string, namespace string, statement []byte, armored 
 			continue
 		}
 		if sshsig.Verify(bytes.NewReader(statement), s, s.PublicKey, s.HashAlgorithm, namespace) != nil {
-			return "", "", errors.New("it was made for a different decision or for different requests")
+			return "", "", errors.New("it does not match this decision and these requests")
 		}
 		return name, string(sshsig.Armor(s)), nil
 	}

@@ -115,7 +115,7 @@ type Audit struct {
 	Durability string `yaml:"durability" help:"'write' to survive a process crash, 'fsync' to survive power loss"`
 
 	Timeout time.Duration `yaml:"timeout" help:"timeout for writing a record to an audit sink"`
-	Require int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
+	Require int           `yaml:"require" help:"how many audit log destinations must accept a record before the response is sent"`
 
 	RequireFile bool `yaml:"require_file" help:"require each record to reach a regular file, to avoid losing records"`
 

@@ -50,7 +50,7 @@ func explainMismatch(ctx context.Context, c *client.Client, key string, k keyFil
 	}
 	switch {
 	case k.spec != "" && k.spec != spec:
-		return fmt.Errorf("the file contains a private key of type %s: %w", k.spec, refusal)
+		return fmt.Errorf("the file contains a private key of key spec %s: %w", k.spec, refusal)
 	case spec == kms.SymmetricDefault && len(k.material) == symmetricBytes:
 		return refusal
 	case k.spec != "", fitsHMAC(spec, len(k.material)):

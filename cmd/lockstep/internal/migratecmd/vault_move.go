@@ -182,7 +182,8 @@ func (m *vaultMigration) fetchMaterial(ctx context.Context, k *vaultKey, o *vaul
 }
 
 const vaultNoHMACs = "NO HMACS. Vault stores an HMAC key with each key version, and this run does not copy these " +
-	"HMAC keys. Without them, requests to generate (transit/hmac) or verify an HMAC ARE REFUSED. "
+	"HMAC keys. Without them, requests to generate (transit/hmac) or verify an HMAC with such a transit key " +
+	"ARE REFUSED. "
 
 // warnOfMissingHMACKeys adds a warning if the way of this run cannot carry the HMAC keys of k.
 func (m *vaultMigration) warnOfMissingHMACKeys(k *vaultKey, o *vaultOutcome) {

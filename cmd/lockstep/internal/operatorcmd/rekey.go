@@ -225,7 +225,7 @@ from those nodes. Then destroy the old shares.`,
 				}
 				for _, site := range answer.Unmerged {
 					fmt.Fprintf(w, "\nKeep the old shares: %s is not merged yet.\nOnly the old shares can decrypt "+
-						"that data.\n  %s\n", cli.Cell(sitename.Or(site, "data from before a rejoin")),
+						"the unmerged data.\n  %s\n", cli.Cell(sitename.Or(site, "data from before a rejoin")),
 						cli.Cell(sitename.Rejoin(site)))
 				}
 				if len(answer.AutoUnsealEnded) > 0 {

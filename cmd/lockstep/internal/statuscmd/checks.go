@@ -93,8 +93,8 @@ func judgeUnasked(_ context.Context, d *doctor) error {
 		names = append(names, m.Name)
 	}
 	if len(names) > 0 {
-		return errors.New("add " + strings.Join(names, ", ") + " to --addr to check their disks, memory and " +
-			"certificates")
+		return errors.New("add the addresses of " + strings.Join(names, ", ") + " to --addr to check their disks, " +
+			"memory and certificates")
 	}
 	return nil
 }
