@@ -145,7 +145,11 @@ func printReport(w io.Writer, r *status.Report) {
 	} else if l != nil { // The way back matters only during an upgrade. 'lockstep operator level' always shows it.
 		cli.Row(w, "LEVEL", l.Taken)
 	}
-	cli.Row(w, "BACKUP", formatBackup(r.Backup, time.Now()))
+	if r.Backup == nil && slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool { return n.Health == nil }) {
+		cli.Row(w, "BACKUP", "unknown") // Each node has its own schedule.
+	} else {
+		cli.Row(w, "BACKUP", formatBackup(r.Backup, time.Now()))
+	}
 	if a := r.Approvals; a != nil {
 		cli.Row(w, "APPROVALS", fmt.Sprintf("%d of %d approvers must sign", a.Required, a.Approvers))
 	}

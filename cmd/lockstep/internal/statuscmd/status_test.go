@@ -262,6 +262,19 @@ func TestNewestBackup(t *testing.T) {
 	}
 }
 
+func TestBackupOfAnUnreachableNodeIsUnknown(t *testing.T) {
+	for want, change := range map[string]func(*status.Node){
+		"none scheduled": nil,
+		"unknown":        func(n *status.Node) { n.Health, n.Error = nil, "refused" },
+	} {
+		var b strings.Builder
+		printReport(&b, judged(t, "", change))
+		if !strings.Contains(b.String(), "BACKUP\t"+want) {
+			t.Errorf("the backup is not reported as %q:\n%s", want, &b)
+		}
+	}
+}
+
 func TestBears(t *testing.T) {
 	member := func(name string, voter, healthy bool) kms.Member {
 		return kms.Member{Name: name, Voter: voter, Healthy: healthy}

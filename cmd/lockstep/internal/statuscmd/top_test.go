@@ -153,7 +153,7 @@ func TestTopDoesNotWaitForTheSilent(t *testing.T) {
 	if err := top(t.Context(), &b, env, "--once", "--interval", "2s"); err != nil {
 		t.Fatal(err)
 	}
-	if out := b.String(); !strings.Contains(out, "node-0") || !strings.Contains(out, "no answer within 2s") {
+	if out := b.String(); !strings.Contains(out, "node-0") || !strings.Contains(out, "no response within 2s") {
 		t.Errorf("%s", out)
 	}
 }
