@@ -236,7 +236,7 @@ func TestExportOfPublicKeys(t *testing.T) {
 	reader.get("transit/export/public-key/k/1?format=der").is(200, base64.StdEncoding.EncodeToString(der))
 	c.transit("keys/k/config", `"min_decryption_version":2`).is(200)
 	c.transit("keys/aes", "").is(200)
-	for path, says := range map[string]string{"k/1": "too old", "k/3": "no version 3", "k/0": "from 1",
+	for path, says := range map[string]string{"k/1": "too old", "k/3": "no version 3", "k/0": "positive",
 		"k/x": "whole number", "k?format=jwk": "format", "k?format=raw": "ed25519", "aes": "no public key"} {
 		reader.get("transit/export/public-key/"+path).is(400, says)
 	}

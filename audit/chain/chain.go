@@ -122,7 +122,7 @@ func appendHash(b []byte, key string, h Hash) []byte {
 }
 
 // ErrNoLink is returned for a line that does not end with a chain link.
-var ErrNoLink = errors.New("the line does not end with its position in the hash chain")
+var ErrNoLink = errors.New("the record's hash chain fields are missing or malformed")
 
 // ReadLink parses the link at the end of a line, which must not include its newline. It does not verify the hash; use
 // Fits for that.

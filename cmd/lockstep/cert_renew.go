@@ -22,8 +22,8 @@ func certRenew() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "renew FILE...", Short: "Renew certificates, keeping their names and keys", Args: cobra.MinimumNArgs(1),
 		Long: `Replaces each FILE with a new certificate for the same names and key, and keeps the old one as
-FILE.old. The command does not need the certificate's private key, and also renews expired certificates. Install the
-new files over the old ones; nodes load them without a restart.
+FILE.old. The command does not need the certificate's private key, and also renews expired certificates. Copy the
+renewed files to the nodes, which load them without a restart.
 
 --host adds a DNS name or IP address, such as that of a load balancer, to every renewed certificate.
 

@@ -194,7 +194,7 @@ func TestExitStatus(t *testing.T) {
 		"bad number":       {nobody, "random many", 2, "number of bytes"},
 		"nobody listens":   {nobody, "key list", 1, "connection refused"},
 		"no CA file":       {map[string]string{"LOCKSTEP_CACERT": "/nowhere/ca.pem"}, "key list", 1, "/nowhere/ca.pem"},
-		"not base64":       {nobody, "decrypt %%%", 1, "base64"},
+		"not base64":       {nobody, "decrypt %%%", 1, "argument is not base64"},
 		"no input file":    {nobody, "encrypt k --in /nowhere/file", 1, "/nowhere/file"},
 		"status of nobody": {nobody, "operator status", 1, "no node is responding"},
 		"health of nobody": {nobody, "health", 1, "connection refused"},

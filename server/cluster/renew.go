@@ -80,7 +80,6 @@ func checkOffersSupported(v *fsm.View) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return rpc.Errorf(rpc.KindRefused, "%s, which would cut off a node that presents a new key. Install this release "+
-		"on each listed node, or remove that node. A renewed certificate with the same key is "+
-		"used at once", strings.Join(names, ", "))
+	return rpc.Errorf(rpc.KindRefused, "%s, which would reject this node's new TLS key. Upgrade or remove each "+
+		"listed node. A renewed certificate with the same key is used at once", strings.Join(names, ", "))
 }

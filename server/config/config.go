@@ -122,7 +122,7 @@ type Audit struct {
 	MaxSize  int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 means never"`
 	MaxAge   time.Duration `yaml:"max_age" help:"file rotation interval, counted from midnight UTC; 0 means never"`
 	Retain   time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 means forever"`
-	Compress bool          `yaml:"compress" help:"compress all rotated audit files except the newest with gzip"`
+	Compress bool          `yaml:"compress" help:"gzip rotated audit files, except the newest"`
 
 	RetainSize int64 `yaml:"retain_size" help:"total bytes of audit files to keep (newest first); 0 means no limit"`
 }

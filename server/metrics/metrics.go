@@ -128,7 +128,7 @@ func buildInfo(o Options) prometheus.Collector {
 
 func lostLines(o Options) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "lockstep_stderr_lost_lines_total",
-		Help: "Log lines that this node dropped because nothing was reading its standard error."},
+		Help: "Log lines that this node dropped because its standard error was blocked or unwritable."},
 		func() float64 { return float64(o.LostLines()) })
 }
 

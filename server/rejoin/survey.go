@@ -128,9 +128,9 @@ func errNothingBehind(v *fsm.View, site string) error {
 		return kms.Errorf(kms.CodeConflict, "A rejoin is not possible after a backup was restored into "+
 			"empty nodes. %s", stepsByHand)
 	}
-	return kms.Errorf(kms.CodeConflict, "This node has no record of a failover that left %s behind. If there was a "+
+	return kms.Errorf(kms.CodeConflict, "This node has no record of a failover that excluded %s. If there was a "+
 		"failover, send the command to the nodes that took over. A node that was only cut off catches up by itself.",
-		sitename.Or(site, "a node without a site"))
+		sitename.Or(site, "any node without a site"))
 }
 
 // whyUnread says why a state was not read, and what the operator can do.

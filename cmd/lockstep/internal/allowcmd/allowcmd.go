@@ -19,9 +19,9 @@ const takesBack = `Removes the permissions that the matching 'allow' command gav
 the listed permissions are removed.
 
 The command then checks what access remains. It exits with an error if another
-policy or a grant still allows the same operations. It warns about access that
-depends on a condition or on assuming a role, and about members of a group who
-keep their access.`
+policy or a grant still allows the same operations. It warns if access is still
+possible under a condition or by assuming a role. With --group, it also warns if
+any members still have access.`
 
 // Key returns the command that allows the use of a key.
 func Key(a *cli.App) *cobra.Command {
@@ -74,7 +74,7 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 	users := cmd.Flags().StringArray("user", nil, "`NAME` of the user")
 	groups := cmd.Flags().StringArray("group", nil, "`NAME` of the group")
 	roles := cmd.Flags().StringArray("role", nil, "`NAME` of the role")
-	cmd.Flags().StringSliceVar(&c.Rights, "to", nil, "comma-separated `permissions` to add or remove")
+	cmd.Flags().StringSliceVar(&c.Rights, "to", nil, "comma-separated `permissions` to "+cmd.Name())
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 {
 			return errors.New("too many arguments: specify the identity with --user, --group or --role")

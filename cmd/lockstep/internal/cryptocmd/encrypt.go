@@ -109,7 +109,12 @@ func (a commands) readCiphertext(args []string, i int, file, name string) ([]byt
 		if strings.HasPrefix(args[i], kms.VaultPrefix) {
 			return []byte(args[i]), nil
 		}
-		return cli.DecodeBase64([]byte(args[i]))
+		b, err := cli.DecodeBase64([]byte(args[i]))
+		if err != nil {
+			return nil, fmt.Errorf("the %s argument is not base64: omit it to read standard input, or use --in FILE",
+				name)
+		}
+		return b, nil
 	}
 	b, err := a.ReadInput(file)
 	if bytes.HasPrefix(b, []byte("age-encryption.org/")) || bytes.HasPrefix(b, []byte(armor.Header)) {

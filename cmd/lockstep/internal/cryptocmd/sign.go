@@ -127,7 +127,7 @@ func algorithmFlag[T ~string](cmd *cobra.Command, p *T, words []T) {
 
 func messageTypeFlag(cmd *cobra.Command, p *kms.MessageType) {
 	cli.EnumVar(cmd, p, "message-type", kms.MessageTypes,
-		"input type (default RAW): the message, its digest, or its ML-DSA message representative (mu)")
+		"RAW (the message itself; default), DIGEST, or EXTERNAL_MU (ML-DSA only)")
 }
 
 // readSignatureOrMAC returns the signature or MAC to verify, from the argument or from file.

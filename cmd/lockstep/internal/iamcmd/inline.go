@@ -88,7 +88,7 @@ func (a commands) detach(k *identityKind) *cobra.Command {
 
 func (a commands) listAttachedCommand(k *identityKind) *cobra.Command {
 	r := &kms.IdentityRequest{}
-	cmd := &cobra.Command{Use: "attached NAME", Short: "List the managed policies that a " + k.noun + " has attached",
+	cmd := &cobra.Command{Use: "attached NAME", Short: "List the managed policies attached to a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s policy attached %s", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.listAttached, r, cli.ArgsInto(&r.Name),
 		func(w io.Writer, answer *kms.ListAttachedPoliciesAnswer) {

@@ -305,8 +305,8 @@ func (a commands) anchorUpdate() *cobra.Command {
 	var mappings []string
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace a trust anchor's authorities or its mappings",
 		Long: `Replaces the CA certificates, the mappings or both, without interrupting logins.
-To rotate a CA, put the old and new certificates in one file (they may share a
-name) until all clients have switched. --map works as in 'trust-anchor create'.
+To rotate a CA, put the old and new certificates in one file until all clients
+have switched. Both may have the same subject. --map works as in 'trust-anchor create'.
 An update counts as replacing the trust anchor, so you also need permission to
 delete and create the trust anchor.
 

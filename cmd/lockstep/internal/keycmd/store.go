@@ -111,7 +111,8 @@ func (a commands) storeCreate() *cobra.Command {
 	var anchorFile string
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create a key store", Args: cli.Exactly("NAME"),
-		Long: "Check a proxy, and create a disconnected key store for it.\n\n" + storeHelp,
+		Long: "Creates an external key store after testing its proxy. Connect the store before you use it.\n\n" +
+			storeHelp,
 		Example: "  lockstep custom-key-store create hsm --xks-endpoint https://xks.example " +
 			"--xks-access-key-id ABCDEFGHIJKLMNOPQRST --xks-secret-file xks.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {

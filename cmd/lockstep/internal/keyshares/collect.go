@@ -40,8 +40,8 @@ func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
 	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit only your own key share; the operation runs when "+
 		"enough holders have submitted their shares")
-	cmd.Flags().BoolVar(&g.preview, "preview", false, "dry run of --collect: enter your key share to see the "+
-		"operation's details; the share is not counted")
+	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the operation that --collect would approve, without "+
+		"approving it; requires your key share")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -30,7 +30,7 @@ type caller struct {
 }
 
 func (a commands) whoami() *cobra.Command {
-	cmd := &cobra.Command{Use: "whoami", Short: "Show your identity, and where it comes from", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "whoami", Short: "Show your identity and credential source", Args: cobra.NoArgs,
 		Long: `Asks the cluster who you are. The identity comes from the first of these sources
 that is set:
 

@@ -96,8 +96,8 @@ The following are reported, but do not change the exit status:
 
 The following cause exit status 1 only with the flags shown:
 
-- --draft: policies and roles that the script cannot reproduce exactly
-- --verify: roles, secret IDs and namespaces that are missing in Lockstep
+- --draft or --verify: policies and roles that cannot be reproduced exactly
+- --verify: missing or different roles, policies, secret IDs and namespaces
 - --only or --verify: items that you lack permission to read or copy`,
 		Example: `  lockstep migrate vault --dry-run --draft access.sh
   lockstep migrate vault

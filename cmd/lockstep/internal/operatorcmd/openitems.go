@@ -32,8 +32,9 @@ feature level 5 ('lockstep operator level').`,
 		cli.Calls(a.openItemClose("accept", "Apply open items", (*client.Client).AcceptOpenItems,
 			`Applies open items that grant access, such as new credentials and permissions. An open item is a change
 that was not merged automatically when nodes rejoined after a failover or recovery. Review each item first, because
-the person who made the change may no longer be authorized. Some changes can only be repeated manually or dismissed,
-and --all skips those items. The LockstepOperator policy does not allow this command.`),
+the person who made the change may no longer be authorized. Some items cannot be accepted, and --all skips them.
+Make those changes manually, or dismiss the items.
+The LockstepOperator policy does not allow this command.`),
 			"AcceptOpenItems", "ListOpenItems"),
 		cli.Calls(a.openItemClose("dismiss", "Close open items without applying them",
 			(*client.Client).DismissOpenItems,

@@ -31,8 +31,8 @@ Enter the share at a hidden prompt, on standard input (one share per line), or a
 machine can see arguments while the command runs.
 
 With --cluster, the node that receives the shares relays them to every sealed node. This works even if the receiving
-node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. The command fails
-if you submitted enough shares to unseal, but a node has not received them all.`,
+node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. Once you have
+submitted enough shares, the command reports an error if any node missed one of them.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
