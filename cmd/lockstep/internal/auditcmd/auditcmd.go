@@ -21,7 +21,7 @@ type commands struct {
 func Command(a *cli.App) *cobra.Command {
 	c := commands{a, time.Now}
 	return a.ClientFlags(cli.Group("audit", "Read and verify the audit log",
-		"Each node records the requests that it serves, and cluster events, in its audit log. The records form a "+
+		"Each node keeps an audit log of cluster events and of the requests that it serves. The records form a "+
 			"hash chain.\nEvery minute, the node signs the latest hash in the chain (the head) and stores the signed "+
 			"head in the cluster's replicated state.",
 		c.search(), c.tail(), c.show(), c.report(), c.checkpoint(), c.verify()))

@@ -85,7 +85,7 @@ type filters struct {
 }
 
 const resourceHelp = `A resource is a key, a secret (kv/shop/db), a folder with everything below it
-(kv/shop/), or a KMIP object (ID or SCOPE/NAME). You can also name a deleted
+(kv/shop/), or a KMIP object (ID or SCOPE/NAME). You can also specify a deleted
 resource. The kv/ prefix and a folder's trailing slash are optional. If a secret
 and a key alias have the same name, the key is selected. To select the secret,
 use its ARN, arn:aws:kv:REGION:ACCOUNT:secret/NAME.`

@@ -29,9 +29,9 @@ all specified filters.
 You see the calls of your own account. You also see calls by other accounts on
 your keys, without details of those accounts. Identities of the operator account
 with the lockstep:ReadAudit permission see the records of all accounts, and of
-unauthenticated calls. Each node also writes records that contain its signature
-of the audit log. The table shows these records only if you specify
---event AuditHead.
+unauthenticated calls. Each node also signs its audit log and records the
+signatures in the log. The table shows these signature records only if you
+specify --event AuditHead.
 
 The result outcome_unknown means that a change may or may not have been applied.
 

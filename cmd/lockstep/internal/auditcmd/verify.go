@@ -38,9 +38,9 @@ as a syslog collector, pass that sink's URL to --sink.
 
 A checkpoint is the saved output of 'lockstep audit checkpoint -o json'. The log
 is reported as complete if every record up to the checkpoint is present and
-signed. The log is reported as intact but incomplete if records are missing and
-the log itself records a reason for every gap, such as a sink outage or a
-retention limit. Without --checkpoint, truncation is not detected.
+signed. If records are missing but the log gives a reason for every gap, such as
+a sink outage or a retention limit, the result is intact but incomplete. Without
+--checkpoint, truncation is not detected.
 
 Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.`,
 		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/lockstep/kms1

@@ -26,9 +26,10 @@ func (a commands) accessShow() *cobra.Command {
 	who := &kms.AccessRequest{}
 	cmd := &cobra.Command{Use: "show [NAME]", Short: "Show what an identity may use, and its credentials",
 		Long: `Lists the keys, secrets, KMIP scopes and roles that an identity may use in one
-region, and its credentials. Access is "conditional" if a policy allows it only
-for some requests, such as those from certain addresses. Without NAME, the
-command shows your own access. You need no permission to see your own access.
+region. The identity's credentials are also listed. Access is "conditional" if a
+policy allows it only for some requests, such as those from certain addresses.
+Without NAME, the command shows your own access. You need no permission to see
+your own access.
 
 ` + accessNameHelp,
 		Example: "  lockstep access show\n  lockstep access show role/deploy -o json", Args: cli.AtMost("NAME")}

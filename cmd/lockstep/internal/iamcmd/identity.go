@@ -168,7 +168,7 @@ func (a commands) untag(k *identityKind) *cobra.Command {
 func (a commands) boundary(k *identityKind) *cobra.Command {
 	return cli.Group("boundary", "Manage a "+k.noun+"'s permissions boundary",
 		"A permissions boundary is a managed policy that sets the maximum permissions of a "+k.noun+", regardless "+
-			"of its other policies.",
+			"of the "+k.noun+"'s other policies.",
 		a.boundaryPut(k), a.boundaryDelete(k))
 }
 

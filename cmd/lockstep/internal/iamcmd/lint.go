@@ -24,8 +24,8 @@ type problem struct {
 
 func (a commands) lint() *cobra.Command {
 	var kind string
-	cmd := &cobra.Command{Use: "lint [FILE]", Short: "Check a policy without a node", Args: cli.AtMost("FILE"),
-		Long: `Checks the policy in FILE or on standard input without asking a node. Each
+	cmd := &cobra.Command{Use: "lint [FILE]", Short: "Check a policy offline", Args: cli.AtMost("FILE"),
+		Long: `Checks the policy in FILE or on standard input without contacting a node. Each
 problem is printed as FILE:LINE:COLUMN: MESSAGE. An error means that the cluster
 would reject the policy, and makes the command exit with status 1. Warnings mark
 likely mistakes.`,

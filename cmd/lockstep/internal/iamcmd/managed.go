@@ -119,8 +119,8 @@ func (a commands) policyUntag() *cobra.Command {
 
 func (a commands) policyEntities() *cobra.Command {
 	r := &kms.PolicyRequest{}
-	cmd := &cobra.Command{Use: "entities POLICY", Short: "List who has a managed policy",
-		Long: "Lists the users, groups and roles that have a managed policy attached, or use it as a permissions " +
+	cmd := &cobra.Command{Use: "entities POLICY", Short: "List the identities that use a managed policy",
+		Long: "Lists the users, groups and roles that use a managed policy, as an attached policy or a permissions " +
 			"boundary.",
 		Example: "  lockstep policy entities " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListEntitiesForPolicy,

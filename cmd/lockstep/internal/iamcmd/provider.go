@@ -24,7 +24,8 @@ func (a commands) oidcProvider() *cobra.Command {
 		`A provider is a token issuer, such as a Kubernetes cluster or a CI system. To
 exchange a token for a role session, run
 'lockstep assume-role --web-identity-token-file'. The role's trust policy must
-name the issuer. PROVIDER is the ARN or the URL without "https://".`,
+specify the issuer. PROVIDER is the provider's ARN, or its URL without
+"https://".`,
 		a.oidcCreate(), a.oidcGet(), a.oidcList(), a.oidcUpdate(), a.oidcDelete(),
 		a.clientIDCommand("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ",
 			cli.NewEmptyOperation(kms.OpAddClientIDToOIDCProvider,
@@ -276,11 +277,11 @@ func (a commands) anchorCreate() *cobra.Command {
 	var ca string
 	var mappings []string
 	cmd := &cobra.Command{Use: "create NAME", Short: "Trust a certificate authority",
-		Long: `Trusts the client certificates of a certificate authority. Each --map says which
-role a certificate assumes. A mapping has role=ROLE and at least one condition:
-cn=, ou=, dns=, uri= or email=. All conditions must match, and * stands for any
-characters. The first matching mapping wins. Quote a condition that contains a
-comma: 'role=shop,"cn=Doe, Ann"'.`,
+		Long: `Trusts the client certificates issued by a certificate authority. Each --map
+flag maps matching certificates to a role. A mapping has role=ROLE and at least
+one condition: cn=, ou=, dns=, uri= or email=. All conditions must match, and *
+stands for any characters. The first matching mapping wins. Quote a condition
+that contains a comma: 'role=shop,"cn=Doe, Ann"'.`,
 		Example: `  lockstep trust-anchor create office --ca-file ca.pem --map role=shop,cn=shop-*
   lockstep trust-anchor create mesh --ca-file ca.pem --map role=shop,uri=spiffe://example/shop --map role=other,ou=others`}
 	f := cmd.Flags()
@@ -306,9 +307,9 @@ func (a commands) anchorUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace a trust anchor's authorities or its mappings",
 		Long: `Replaces the CA certificates, the mappings or both, without interrupting logins.
 To rotate a CA, put the old and new certificates in one file until all clients
-have switched. Both may have the same subject. --map works as in 'trust-anchor create'.
-An update counts as replacing the trust anchor, so you also need permission to
-delete and create the trust anchor.
+have switched. The two certificates may have the same subject. --map works as in
+'trust-anchor create'. An update counts as replacing the trust anchor, so you
+also need permission to delete and create the trust anchor.
 
 Credentials already issued by AssumeRole stay valid. To revoke them, run
 'lockstep role revoke-sessions' for each role in the mappings.`,

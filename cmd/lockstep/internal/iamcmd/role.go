@@ -15,7 +15,7 @@ func (a commands) role() *cobra.Command {
 	k := roleKind()
 	return cli.Group("role", "Manage roles, their trust and their policies",
 		"A role has no access keys. A principal that is named in the trust policy can assume the role ('lockstep "+
-			"assume-role') and gets\ntemporary credentials.",
+			"assume-role') to get\ntemporary credentials.",
 		a.roleCreate(),
 		getCommand(a, k, cli.NewOperation(kms.OpGetRole, (*client.Client).GetRole),
 			func(answer *kms.RoleAnswer) *kms.IdentityEntry { return &answer.Role }),
@@ -37,9 +37,10 @@ func (a commands) roleCreate() *cobra.Command {
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a role",
 		Long: `Creates a role. Its trust policy says who may assume it, and its other policies
 say what it may do. --issuer and --subject generate a trust policy that accepts
-the issuer's tokens for those subjects. The generated policy also requires the
-token's audience to be one of the OIDC provider's current client IDs. Client IDs
-that you add later are not accepted. For any other trust policy, use --trust.
+the issuer's tokens for the specified subjects. The generated policy also
+requires the token's audience to be one of the OIDC provider's current client
+IDs. Client IDs that you add later are not accepted. For any other trust policy,
+use --trust.
 
 --claim-tag copies a claim into a session tag, which policies can use as
 ${aws:PrincipalTag/TAG}. Specify a nested claim with a JSON pointer. A login
@@ -133,8 +134,9 @@ func (a commands) roleTrust() *cobra.Command {
 	cmd := &cobra.Command{Use: "trust NAME [FILE]", Short: "Replace a role's trust policy", Args: cli.Between(1, 2, "NAME", "FILE"),
 		Long: `Replaces a role's trust policy, which defines who may assume it, with the JSON
 document in FILE or on standard input. With --issuer and --subject, the command
-instead generates a policy that accepts the issuer's tokens for those subjects.
-Existing sessions stay valid; 'lockstep role revoke-sessions' ends them.`,
+instead generates a policy that accepts the issuer's tokens for the specified
+subjects. Existing sessions stay valid; 'lockstep role revoke-sessions' ends
+them.`,
 		Example: "  lockstep role trust shop trust.json --wait all\n  lockstep role trust shop < trust.json"}
 	var web trustFlags
 	web.define(cmd)

@@ -95,9 +95,9 @@ func (a commands) secretIDImport() *cobra.Command {
 	r := &kms.ImportSecretIDRequest{}
 	cmd := &cobra.Command{Use: "import NAME [FILE]", Short: "Register an existing secret ID",
 		Args: cli.Between(1, 2, "NAME", "FILE"),
-		Long: `Registers the secret ID in FILE or on standard input. The secret ID's lifetime
-and login count start again at the import, so set --ttl and --uses to the time
-and number of logins that the secret ID has left in Vault.
+		Long: `Registers the secret ID in FILE or on standard input. Importing resets the
+secret ID's lifetime and login count. To keep the limits from Vault, set --ttl
+to the remaining lifetime and --uses to the remaining number of logins.
 
 If the input is a .env file, the command reads the variable whose name ends in
 SECRET_ID.`,

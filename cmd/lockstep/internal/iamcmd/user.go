@@ -26,7 +26,7 @@ func (a commands) user() *cobra.Command {
 }
 
 func pathVar(cmd *cobra.Command, path *string) {
-	cmd.Flags().StringVar(path, "path", "", "path in its ARN, which begins and ends with / (default /)")
+	cmd.Flags().StringVar(path, "path", "", "path in the ARN; must begin and end with / (default /)")
 }
 
 func tagVar(cmd *cobra.Command, tags *map[string]string) {
@@ -34,7 +34,7 @@ func tagVar(cmd *cobra.Command, tags *map[string]string) {
 }
 
 func boundaryVar(cmd *cobra.Command, boundary *string) {
-	cmd.Flags().StringVar(boundary, "boundary", "", "managed policy to use as its permissions boundary")
+	cmd.Flags().StringVar(boundary, "boundary", "", "managed policy to use as the permissions boundary")
 }
 
 func (a commands) userGroups() *cobra.Command {

@@ -39,10 +39,10 @@ func (a commands) login() *cobra.Command {
 	cmd := &cobra.Command{Use: "login [ROLE]", Short: "Log in at your identity provider, in a browser",
 		Args: cobra.MaximumNArgs(1),
 		Long: `Opens the console in a browser, where you sign in at your account's identity
-provider and confirm the login. You get a session for ROLE, which later commands
-use until it expires. The audit log records their requests under your name.
-Credentials in the environment override a login. To use the session in AWS and
-Vault clients, run 'lockstep credentials'.
+provider and confirm the login. You get a session for ROLE. Later commands use
+this session until it expires, and the audit log records their requests under
+your name. Credentials in the environment override a login. To use the session
+in AWS and Vault clients, run 'lockstep credentials'.
 
 ROLE is a name or an ARN; the default is the profile's role. If you run the
 command over SSH, open the printed address in your local browser, and paste the
@@ -241,11 +241,12 @@ func (a commands) credentials() *cobra.Command {
 	var process, export, token bool
 	cmd := &cobra.Command{Use: "credentials [ROLE]", Short: "Print session credentials for AWS and Vault clients",
 		Args: cobra.MaximumNArgs(1),
-		Long: `Prints the credentials that 'lockstep login' stored for the role, or by default
-for your latest login. The command does not prompt or contact the cluster, and
-fails if you are not logged in. When you use this command in ~/.aws/config,
-select the Lockstep profile with --profile. Otherwise, an AWS client could send
-one cluster's credentials to another cluster. For example:
+		Long: `Prints the credentials that 'lockstep login' stored for a role. If you do not
+specify a role, your latest login is used. The command does not prompt or
+contact the cluster, and fails if you are not logged in. When you use this
+command in ~/.aws/config, select the Lockstep profile with --profile. Otherwise,
+an AWS client could send one cluster's credentials to another cluster. For
+example:
 
   credential_process = lockstep credentials --profile prod --credential-process`,
 		Example: `  lockstep credentials admin --profile prod --credential-process

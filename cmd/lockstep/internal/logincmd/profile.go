@@ -18,8 +18,8 @@ import (
 
 func (a commands) profile() *cobra.Command {
 	return cli.Group("profile", "Manage connection profiles for clusters",
-		`A profile holds the addresses of a cluster, its CA and an identity. Commands use
-the profile that --profile or LOCKSTEP_PROFILE names, or else the default
+		`A profile holds a cluster's addresses and CA, and the identity to use. Commands
+use the profile specified by --profile or LOCKSTEP_PROFILE, or else the default
 profile. A profile name that contains a slash is read as a path. For example,
 prod/operator selects a profile folder that 'lockstep setup' wrote. Flags
 override environment variables, which override the profile.
@@ -305,7 +305,7 @@ func (a commands) useProfile(name string) error {
 
 func (a commands) profileRemove() *cobra.Command {
 	return a.OutputFlag(&cobra.Command{Use: "remove NAME", Short: "Remove a profile and its logins",
-		Long: "Removes a profile and its logins. Files that the profile refers to are not deleted.",
+		Long: "Removes a profile and its logins.",
 		Args: cli.Exactly("NAME"), Example: "  lockstep profile remove test", ValidArgsFunction: a.CompleteProfiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := a.Store().Remove(args[0]); err != nil {
