@@ -46,9 +46,10 @@ func (a commands) deriveSharedSecret() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "derive-shared-secret KEY --public-key FILE", Short: "Derive a shared secret from a public key (ECDH)",
 		Args: cli.Exactly("KEY"),
-		Long: `Derives the secret that KEY shares with a peer's public key (PEM or DER, "-" is
-standard input) and prints it in base64. The secret is the raw x-coordinate: do
-not use it directly as a key, but derive keys from it.
+		Long: `Derives a shared secret from KEY and a peer's public key, and prints the secret
+in base64. FILE holds the public key in PEM or DER format; "-" is standard input.
+The secret is the raw ECDH x-coordinate. Derive keys from the secret instead of
+using it directly as a key.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep derive-shared-secret alias/agree --public-key theirs.pem",

@@ -66,7 +66,7 @@ func (a commands) generateDataKeyPair() *cobra.Command {
 		Use: "generate-data-key-pair KEY --spec SPEC", Short: "Generate a key pair with an encrypted private key",
 		Args: cli.Exactly("KEY"),
 		Long: `Generates a random key pair. The private key is encrypted with KEY, which must be symmetric.
-To decrypt it, run 'lockstep decrypt'.
+To decrypt the private key, run 'lockstep decrypt'.
 The private key is PKCS #8 and the public key is SubjectPublicKeyInfo, both in DER and printed in base64.
 
 ` + cli.KeyHelp,

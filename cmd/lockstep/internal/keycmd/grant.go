@@ -13,7 +13,7 @@ import (
 
 func (a commands) grant() *cobra.Command {
 	return cli.Group("grant", "Manage grants, which give access in addition to a key's policy",
-		"A grant lets one principal perform specific operations with one key until it is retired or "+
+		"A grant lets one principal perform specific operations with one key until the grant is retired or "+
 			"revoked.\n\n"+cli.KeyHelp,
 		a.grantCreate(), a.grantList(), a.grantListRetirable(), a.grantRetire(), a.grantRevoke())
 }
@@ -98,7 +98,7 @@ func (a commands) grantList() *cobra.Command {
 func (a commands) grantListRetirable() *cobra.Command {
 	r := &kms.ListRetirableGrantsRequest{}
 	cmd := &cobra.Command{Use: "list-retirable PRINCIPAL", Short: "List the grants that a principal may retire",
-		Long:    "Lists the grants that name PRINCIPAL, an ARN, as their retiring principal.",
+		Long:    "Lists the grants whose retiring principal is PRINCIPAL. Specify PRINCIPAL as an ARN.",
 		Example: "  lockstep grant list-retirable arn:aws:iam::111122223333:user/ann"}
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListRetirableGrants,
 		(*client.Client).ListRetirableGrants), r,

@@ -262,8 +262,8 @@ func (a commands) replicate() *cobra.Command {
 		Use: "replicate KEY REGION", Short: "Replicate a multi-Region key to another region",
 		Args: cli.Exactly("KEY", "REGION"),
 		Long: `Creates a replica of a multi-Region primary key in another region that the
-cluster serves. The replica has the same ID and material, and a policy and tags
-of its own.
+cluster serves. The replica has the same ID and material as the primary key, but
+has its own policy and tags.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep key replicate alias/app eu-west-1 --description invoices",

@@ -109,8 +109,9 @@ func (a commands) importMaterial() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import KEY --material FILE", Short: "Import your own material into a key of origin EXTERNAL",
 		Args: cli.Exactly("KEY"),
-		Long: `Asks the node for a wrapping key, encrypts the material with it on this machine
-and imports it. FILE holds a raw symmetric key (32 bytes for SYMMETRIC_DEFAULT),
+		Long: `Imports your own key material. The command gets a wrapping key from the node, and
+uses that key to encrypt the material on this machine before sending it.
+FILE holds a raw symmetric key (32 bytes for SYMMETRIC_DEFAULT),
 or a private key in PEM, DER, OpenSSH or JWK format; "-" is standard input. If
 the file has another format or a passphrase, the command fails and explains how
 to import it. Keep your own copy of the material. If the imported material
@@ -224,7 +225,8 @@ func (a commands) importWrapped() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import-material KEY --wrapped FILE --token FILE",
 		Short: "Manual import, step 2: import the wrapped material", Args: cli.Exactly("KEY"),
-		Long:    "Imports material that was wrapped with the key that 'lockstep key import-parameters' wrote.\n\n" + cli.KeyHelp,
+		Long: "Imports key material that you encrypted with the wrapping key from " +
+			"'lockstep key import-parameters'.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key import-material alias/ours --wrapped ours.wrapped --token token --expires 365d",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if err := o.fillRequest(args[0], time.Now()); err != nil {
@@ -252,8 +254,8 @@ func (a commands) deleteMaterial() *cobra.Command {
 	r := &kms.DeleteImportedKeyMaterialRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete-material KEY",
 		Short: "Delete imported material, making the key unusable",
-		Long: `Deletes imported material at once. The key cannot be used until the same
-material is imported again. If you have permission to list secrets, the output
+		Long: `Deletes imported material immediately, which makes the key unusable.
+If you have permission to list secrets, the output
 shows the secrets that are encrypted under the key. To see those secrets
 beforehand, run 'lockstep secret list --key KEY'.
 
@@ -312,7 +314,7 @@ func (a commands) publicKey() *cobra.Command {
 		},
 	}
 	formatFlag(cmd, &format)
-	cmd.Flags().StringVar(&file, "out", "", "file to write it to (default: standard output)")
+	cmd.Flags().StringVar(&file, "out", "", "file for the public key (default: standard output)")
 	cli.GrantTokenVar(cmd, &r.GrantTokens)
 	return cli.Calls(cmd, "GetPublicKey")
 }

@@ -66,7 +66,7 @@ func (a commands) policyPut() *cobra.Command {
 func (a commands) policyList() *cobra.Command {
 	r := &kms.KeyListRequest{}
 	cmd := &cobra.Command{Use: "list KEY", Short: "List the names of a key's policies",
-		Long:    "Lists the names of a key's policies. There is one: default.\n\n" + cli.KeyHelp,
+		Long:    "Lists the names of a key's policies. Each key has one policy, named default.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key policy list alias/app"}
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListKeyPolicies, (*client.Client).ListKeyPolicies), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID),
@@ -80,7 +80,8 @@ func (a commands) policyList() *cobra.Command {
 }
 
 func (a commands) tags() *cobra.Command {
-	return cli.Group("tags", "List, set and remove a key's tags; find keys by tag", cli.KeyHelp+" Who may use a key can depend on its tags.",
+	return cli.Group("tags", "List, set and remove a key's tags; find keys by tag",
+		cli.KeyHelp+" Policies can use a key's tags to control access to the key.",
 		a.tagsList(), a.tagsAdd(), a.tagsRemove(), a.tagsFind())
 }
 

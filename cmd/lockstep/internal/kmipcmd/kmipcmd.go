@@ -30,7 +30,7 @@ are not deleted.`,
 		a.create(), a.renew(), a.revoke(), a.listClients())
 	return a.ClientFlags(cli.Group("kmip", "Manage KMIP keys for databases, storage and hypervisors",
 		`Databases, storage systems and hypervisors store and fetch their keys over KMIP,
-at the nodes' kmip_listen address. KMIP calls these keys objects. No command
+at the nodes' kmip_listen address. KMIP calls these keys "objects". No command
 shows an object's value.`,
 		clients, a.list(), a.createObject(), a.revokeObject(), a.restore(), a.rename()))
 }
@@ -153,10 +153,12 @@ func (a commands) restore() *cobra.Command {
 	r := &kms.RestoreObjectRequest{}
 	cmd := &cobra.Command{Use: "restore ID", Short: "Restore an object that a client has destroyed",
 		Long: `Restores an object within 30 days of its destruction, with its previous ID, name
-and state. After 30 days, you can recover it only from a backup. The 30-day
-limit does not apply to an object that was destroyed only on a node that missed
-a failover or recovery. When that node rejoins, the cluster may hide the object
-from clients, but does not erase it. You can restore a hidden object at any
+and state. After 30 days, you can recover it only from a backup.
+
+The 30-day limit does not apply to hidden objects. When a node rejoins after
+missing a failover or recovery, the cluster may hide objects that were destroyed
+only on that node. Clients cannot see these objects, but the cluster does not
+erase them. You can restore a hidden object at any
 time.`,
 		Example: "  lockstep kmip restore " + exampleID}
 	cmd.Flags().BoolVar(&r.Active, "active", false, "also reactivate the object; MongoDB requires an active key")

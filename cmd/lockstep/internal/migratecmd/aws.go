@@ -40,8 +40,8 @@ AWS_CA_BUNDLE if they are set.`,
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "migrate only this AWS key (ID, ARN or alias); repeatable")
 	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "read and report, but create nothing")
 	cmd.Flags().BoolVar(&m.useDefaultPolicy, "default-policy", false,
-		"use the default key policy instead of the AWS key's policy, whose Deny statements then no longer apply; "+
-			"requires --key")
+		"use the default key policy instead of the AWS key's policy; the AWS policy's Deny statements no longer "+
+			"apply; requires --key")
 	cmd.AddCommand(a.awsReEncrypt())
 	return cli.Calls(cmd, kms.OpGetCallerIdentity.Name, kms.OpGetResources.Name, kms.OpDescribeKey.Name, kms.OpCreateKey.Name, kms.OpReplicateKey.Name,
 		kms.OpGetKeyRotationStatus.Name, kms.OpEnableKeyRotation.Name, kms.OpCreateGrant.Name, kms.OpDisableKey.Name,

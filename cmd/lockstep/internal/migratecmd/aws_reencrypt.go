@@ -42,8 +42,8 @@ func (a commands) awsReEncrypt() *cobra.Command {
 	var lines string
 	cmd := &cobra.Command{Use: "re-encrypt [FILE...]", Short: "Re-encrypt AWS KMS ciphertexts under the migrated keys",
 		Long: `Decrypts each ciphertext with AWS KMS, encrypts it under the migrated key with
-the same encryption context, and checks that the result decrypts. Plaintexts
-pass through this process's memory only.
+the same encryption context, and checks that the result decrypts. The command
+keeps plaintexts only in memory.
 
 Each FILE holds one ciphertext, raw or in base64. The result goes to FILE.new in
 the same form. No file is overwritten.

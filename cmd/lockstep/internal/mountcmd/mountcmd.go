@@ -160,8 +160,9 @@ func (a commands) disable() *cobra.Command {
 	r := &kms.MountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "disable PATH", Short: "Disable a mount that holds no keys or secrets",
 		Long: `Removes a mount and its settings. The command fails while the mount holds a key
-or a secret. In a KV version 1 mount, deleted secrets do not count, and you can
-still restore them afterwards with 'secret undelete'. A mount that works without
+or a secret. However, you can disable a KV version 1 mount that holds only deleted
+secrets, and still restore those secrets later with 'secret undelete'.
+A mount that works without
 being enabled, such as transit, stays available and loses only its settings.`,
 		Example: "  lockstep mount disable team/transit"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteMount, (*client.Client).DeleteMount), r,

@@ -24,8 +24,9 @@ import (
 func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "run --secret NAME -- PROGRAM [ARG...]", Args: cli.AtLeast("PROGRAM"),
 		Short: "Run a program with secrets as environment variables",
-		Long: `Runs a program with each field of the secrets as an environment variable. Fields
-override inherited variables, and later secrets override earlier ones. If any
+		Long: `Reads the specified secrets and runs a program. Each field of each secret becomes
+an environment variable of the program. Fields override inherited variables,
+and later secrets override earlier ones. If any
 read fails, the program does not start. Fields that control the loader or a
 shell, such as LD_PRELOAD and PATH, are rejected.
 

@@ -193,7 +193,7 @@ func (a commands) describe() *cobra.Command {
 func (a commands) update() *cobra.Command {
 	r := &kms.UpdateSecretRequest{}
 	cmd := &cobra.Command{Use: "update NAME", Short: "Change a secret's settings",
-		Long: `Changes the settings that are given. Never set --max-versions on a secret that
+		Long: `Changes the settings that you specify. Never set --max-versions on a secret that
 holds a database's key: the database's files and backups need the old versions.`,
 		Example: "  lockstep secret update kv/shop/db --cas-required --metadata owner=shop"}
 	keep := cmd.Flags().Int("max-versions", 0, "versions to keep; 0: use the mount's setting")

@@ -89,9 +89,9 @@ func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume
 
 func (a *commands) format() *cobra.Command {
 	cmd := &cobra.Command{Use: "format DEVICE --key KEY", Short: "Format an empty device as an encrypted volume",
-		Long: `Writes a LUKS2 header with a new data key to DEVICE. It does not encrypt
-existing data, and refuses a device that is not blank unless --overwrite is
-given. Afterwards, open the volume and create a file system on it.`,
+		Long: `Writes a LUKS2 header with a new data key to DEVICE. The command does not
+encrypt existing data. The device must be blank, unless you specify
+--overwrite. Afterwards, open the volume and create a file system on it.`,
 		Example: "  lockstep volume format /dev/sdb --key alias/db --name db"}
 	cmd.Flags().StringVar(&a.name, "name", "", "the volume opens as /dev/mapper/NAME (default: its UUID)")
 	overwrite := cmd.Flags().Bool("overwrite", false, "destroy whatever is on the device")
@@ -126,8 +126,8 @@ content of --key-file.`,
 
 func (a *commands) open() *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
-		Long: `Decrypts the volume's data key in the cluster, and opens the volume with it. The
-volume's header identifies the Lockstep key to use. If you specify --key, the
+		Long: `Asks the cluster to decrypt the volume's data key, and then opens the volume with
+the data key. The volume's header identifies the Lockstep key to use. If you specify --key, the
 command fails unless the volume is protected by that key.`,
 		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"})
 	var o openOptions
@@ -172,8 +172,8 @@ func (a *commands) rotate() *cobra.Command {
 	cmd := &cobra.Command{Use: "rotate DEVICE", Short: "Replace a volume's data key, or move it to another key",
 		Long: `Gives the volume a new data key, and then removes the old data key. The new data
 key is encrypted under --key, or by default under the volume's current Lockstep
-key. You can run the command while the volume is in use. Its data is not
-rewritten, and passphrases that you added are kept. If the command is
+key. You can run the command while the volume is in use. The volume's data is
+not rewritten. If the command is
 interrupted, the volume still opens; run the command again to finish.`,
 		Example: "  lockstep volume rotate /dev/sdb\n  lockstep volume rotate /dev/sdb --key alias/other"}
 	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) { return v.rotate(ctx, a.key) }),
