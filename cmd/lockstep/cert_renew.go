@@ -21,9 +21,9 @@ func certRenew() *cobra.Command {
 	var o certOptions
 	cmd := &cobra.Command{
 		Use: "renew FILE...", Short: "Renew certificates, keeping their names and keys", Args: cobra.MinimumNArgs(1),
-		Long: `Replaces each FILE with a new certificate for the same names and key, and keeps the old one as
-FILE.old. The command does not need the certificate's private key, and also renews expired certificates. Copy the
-renewed files to the nodes, which load them without a restart.
+		Long: `Replaces each FILE with a new certificate for the same names and key. The command does not need the
+certificate's private key, and also renews expired certificates. Copy the renewed files to the nodes, which load them
+without a restart.
 
 --host adds a DNS name or IP address, such as that of a load balancer, to every renewed certificate.
 

@@ -28,14 +28,14 @@ func (a commands) doctor() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
 		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state,
-certificates, free space, the audit log, key shares, backups, versions, feature levels, voters, sites and fault
+certificates, free space, the audit log, key shares, backups, versions, storage format levels, voters, sites and fault
 tolerance. It lists keys that nobody can manage, limits that are nearly reached, and changes that are waiting
 for approval. It suggests a fix for each problem, and always lists what it could not check.
 
-It also lists unmet items of the production checklist: separate machines, synchronized clocks, no swap, memory and
-open file limits, a remote copy of the audit log, scheduled backups, more key shares than the threshold, and a root
-access key that is not in daily use. Unmet items count as problems only if you pass --production. With that flag,
-the command also recommends enabling two-person approval.
+The command also lists unmet items of the production checklist. The checklist covers separate machines, synchronized
+clocks, no swap, memory and open file limits, a remote copy of the audit log, scheduled backups, more key shares than
+the threshold, and a root access key that is not in daily use. Unmet items count as problems only if you pass
+--production. With that flag, the command also recommends enabling two-person approval.
 
 With --data-dir, the command checks a stopped node's data directory instead of a running cluster. With --config, it
 also checks that node's certificates and audit files, including rotated audit files. All checks are read-only.

@@ -30,7 +30,7 @@ func (a commands) snapshotMerge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "merge FILE [SHARE...]", Short: "Add missing keys and secrets from a backup",
 		Args: cli.AtLeast("FILE"),
-		Long: `Adds the keys, key versions, secret versions and KMIP objects that FILE has and the cluster lacks.
+		Long: `Adds the keys, key versions, secret versions and KMIP objects that are in FILE but not in the cluster.
 Nothing is destroyed, so you can safely run the command more than once. FILE is a backup of this cluster, the state
 saved before a restore, or the data directory of a stopped node.
 
@@ -38,8 +38,8 @@ Enter the threshold number of key shares at hidden prompts or on standard input.
 FILE was written. The command then lists the items to be added and asks for confirmation.
 
 A recovered key is Disabled: review its policy, then enable it. A key or secret that was destroyed on purpose is
-recovered only if you name it with --key or --secret. The command fails if any part of a key or secret that you named
-cannot be merged.
+recovered only if you specify it with --key or --secret. The command fails if it cannot completely merge a key or
+secret that you specified.
 
 The command also lists revocations and other changes that are in FILE but not in the cluster.
 

@@ -56,8 +56,8 @@ use 'lockstep operator failover' instead. If your nodes are assigned to sites, t
 'lockstep operator site failover'.
 
   1. Stop all nodes. Move every data directory away and keep it. Do not delete any of them.
-  2. Find the directory with the latest state by passing all of them with --dry-run. 'lockstep
-     operator fsck DIR --compare OTHER' shows what one has and the other lacks.
+  2. Find the directory with the latest state by passing all the directories to this command with --dry-run.
+     To compare the records in two directories, run 'lockstep operator fsck DIR --compare OTHER'.
   3. Copy the directory with the latest state back to its node, and run this command on the copy. Then start and
      unseal the node.
   4. Start the other nodes with empty directories: they join as new members. A node that still has its old

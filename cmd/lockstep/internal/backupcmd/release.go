@@ -26,8 +26,8 @@ func (a commands) snapshotRelease() *cobra.Command {
 		Long: `Resumes scheduled key deletions that Lockstep has put on hold. Deletions are put on hold after a
 restore or recovery, because a request to cancel a deletion may have been lost. A deletion is also put on hold if its
 date passed while the cluster was stopped or sealed, or during a clock jump. After a restore, key rotations and
-scheduled backups are also on hold. The erasure of destroyed KMIP objects is put on hold in the same cases as key
-deletions.
+scheduled backups are also on hold. The same events that pause key deletions also pause the erasure of destroyed KMIP
+objects.
 
   1. Make sure that the nodes' clocks are right.
   2. Run this command with --dry-run to list the deletions that are on hold.

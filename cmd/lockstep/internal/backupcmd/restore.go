@@ -36,9 +36,9 @@ the threshold number of key shares at hidden prompts or on standard input. Use t
 backup was taken. The command verifies the entire backup, then replaces the state on all nodes at once. Afterwards,
 unseal the nodes with the same shares.
 
-Every change since the backup is undone. The command lists what would be lost and what would come back, and asks for
-confirmation. It saves the current state first, and prints its location. To get a key back without undoing anything,
-use 'lockstep operator snapshot merge' instead.
+Every change since the backup is undone. The command lists what would be lost and what would come back. It also
+prints where it saved the previous state. To get a key back without undoing anything, use 'lockstep operator snapshot
+merge' instead.
 
 Renewable Vault tokens in the backup are valid after the restore, even if you revoked them after the backup was taken.
 A fresh cluster has no record of those revocations, so it cannot list the tokens that become valid again. Tokens with

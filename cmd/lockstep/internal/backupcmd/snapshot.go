@@ -25,11 +25,11 @@ func Snapshot(app *cli.App) *cobra.Command {
 	a := commands{app}
 	return cli.Group("snapshot", "Back up and restore the cluster",
 		`A snapshot is one encrypted file with the cluster's keys, policies, identities and settings. You can restore
-it on any machines with a threshold of the key shares that were valid when it was taken. Keep both the snapshot and
-those shares, in separate places: the snapshot is useless without them.
+it on any machines. To do so, you need a threshold of the key shares that were valid when the snapshot was taken.
+Keep both the snapshot and those shares, in separate places: the snapshot is useless without them.
 
-A FILE may be a pipe, - for standard input or output, or s3://BUCKET/PREFIX/FILE, which uses the S3 endpoint and
-credentials from the standard AWS environment variables. Commands that read a backup also accept a directory or
+FILE may also be a pipe, a hyphen (-) for standard input or output, or s3://BUCKET/PREFIX/FILE. The S3 endpoint and
+credentials come from the standard AWS environment variables. Commands that read a backup also accept a directory or
 s3://BUCKET/PREFIX, and use the newest scheduled backup there. If the backups come from several clusters, or from
 diverged copies of one cluster, the command lists the newest backup of each cluster or copy for you to choose from.`,
 		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotMerge(),

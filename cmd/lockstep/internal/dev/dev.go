@@ -73,8 +73,7 @@ the voters are spread over all sites. If you use --sites, the file that
 on.
 
 To keep the cluster's data, specify a folder with --data. Running the command
-again with the same folder restarts and unseals that cluster. Without --data,
-the cluster uses a temporary folder that is removed on exit.`,
+again with the same folder restarts and unseals that cluster.`,
 		Example: `  lockstep dev
   lockstep dev --data ./devdata --env-file ./devdata/env
   lockstep dev --sites 2

@@ -57,10 +57,10 @@ func (a commands) autoUnsealAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add [SHARE...]", Short: "Enable auto-unseal with a node's configured provider",
 		Args: keyshares.Args,
-		Long: `Enables auto-unseal. The provider comes from the auto_unseal setting of the first node in --addr. This
-requires a threshold of key shares, because anyone who can use the provider and has a data directory or backup can
-then read everything. Enter the shares at hidden prompts, on standard input (one per line), or as arguments. Other
-users of this machine can see arguments while the command runs.`,
+		Long: `Enables auto-unseal. The provider comes from the auto_unseal setting of the first node in --addr. Once
+auto-unseal is enabled, anyone who can use the provider and has a data directory or backup can read everything. The
+command therefore requires the threshold number of key shares. Enter the shares at hidden prompts, on standard input
+(one per line), or as arguments. Other users of this machine can see arguments while the command runs.`,
 		Example: "  lockstep operator auto-unseal add\n  lockstep operator auto-unseal add < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()

@@ -40,7 +40,7 @@ its own copy of the data until the network recovers. The command refuses to fail
 a leader.
 
 After the failover, the cluster lacks any changes that had not been replicated to SITE, including revocations. The
-command shows the period from which changes may be missing, and asks for confirmation. Nodes that do not participate
+command shows the time range of the changes that may be missing. Nodes that do not participate
 in the failover are reported as "left behind". Keep their data directories, so that you can recover the missing
 changes later with 'lockstep operator site rejoin'.`
 

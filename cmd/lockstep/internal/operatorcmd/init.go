@@ -32,8 +32,7 @@ A cluster that was just started needs a moment to form. The command waits for up
 error what it is waiting for.
 
 To run the command from a machine other than the node, pass the value of the node's init_token setting in
-LOCKSTEP_INIT_TOKEN or --init-token. If you lose the output, start over by passing --again and the init token. You can
-use --again only until the cluster is first unsealed.
+LOCKSTEP_INIT_TOKEN or --init-token. If you lose the output, start over by passing --again and the init token.
 
 To encrypt the shares, pass --recipient once for each holder. Each share is then printed as an age file
 (https://age-encryption.org) that only its holder can open:

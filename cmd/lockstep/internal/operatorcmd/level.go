@@ -17,10 +17,10 @@ import (
 func (a commands) operatorLevel() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "level", Short: "Show whether, and until when, an upgrade can be rolled back", Args: cobra.NoArgs,
-		Long: `Shows the state of an upgrade. The cluster's level is a number that determines which features are
-enabled. A release's new features stay off until the cluster finalizes the upgrade by moving to that release's
-level. This happens automatically once every node has run the release for a day (the level_soak setting). Until
-then, any node can roll back to the previous release.
+		Long: `Shows the state of an upgrade. The cluster's storage format level is a number that determines which
+features are enabled. A release's new features stay off until the cluster finalizes the upgrade by moving to that
+release's level. This happens automatically once every node has run the release for a day (the level_soak setting).
+Until then, any node can roll back to the previous release.
 
 'lockstep operator level take' finalizes the upgrade now. 'lockstep operator level hold' keeps rollback
 possible.`,
@@ -45,7 +45,7 @@ possible.`,
 func (a commands) operatorLevelTake() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "take", Short: "Finalize the upgrade now, which prevents a rollback", Args: cobra.NoArgs,
-		Long: `Finalizes an upgrade by raising the cluster's feature level to the highest level that all nodes
+		Long: `Finalizes an upgrade by raising the cluster's storage format level to the highest level that all nodes
 support. The command works even if you postponed finalization with 'lockstep operator level hold'. The new features
 become available immediately, and nodes can no longer roll back to the previous release. The command fails if a node
 runs an earlier release or is not responding.`,
@@ -97,7 +97,7 @@ func (a commands) levelsOfNodes(ctx context.Context, c *client.Client) []*kms.Le
 func (a commands) operatorLevelHold() *cobra.Command {
 	var r kms.HoldLevelRequest
 	cmd := &cobra.Command{
-		Use: "hold", Short: "Stay at the current level, so that rollback remains possible", Args: cobra.NoArgs,
+		Use: "hold", Short: "Postpone finalizing an upgrade, so that you can still roll back", Args: cobra.NoArgs,
 		Long: `Stops the cluster from automatically finalizing an upgrade (enabling the new release's features), so
 that nodes can still roll back to the previous release. The hold lasts until you run this command with --off, or run
 'lockstep operator level take'.`,

@@ -121,7 +121,7 @@ func (a commands) operatorDemote() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "demote NAME", Short: "Make a node a non-voter; it keeps serving", Args: cli.Exactly("NAME"),
-		Long: `Makes a node a non-voter until you run 'lockstep operator promote'. The node keeps serving all
+		Long: `Makes a node a non-voter. The node keeps serving all
 requests, but no longer counts toward the quorum for writes. Use this for a node that is distant, slow, or about to be
 stopped for a long time. The command reports how many failures the cluster can then survive, and asks for confirmation
 on a terminal.`,
@@ -162,8 +162,8 @@ func (a commands) operatorTransferLeader() *cobra.Command {
 	var r kms.TransferLeadershipRequest
 	cmd := &cobra.Command{
 		Use: "transfer-leader [NAME]", Short: "Move leadership to another node", Args: cli.AtMost("NAME"),
-		Long: `Moves leadership to the named node, or to the best candidate if you name none. A node that is stopped or
-removed hands over leadership automatically.`,
+		Long: `Moves leadership to the node that you specify or, by default, to the best candidate. A node that is
+stopped or removed hands over leadership automatically.`,
 		Example: "  lockstep operator transfer-leader\n  lockstep operator transfer-leader node-2",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTransferLeadership, (*client.Client).TransferLeadership), &r,

@@ -39,13 +39,13 @@ The command also applies the other changes that were made on the returning nodes
 access, destroys data or causes a conflict is only recorded for your review, as an "open item". --yes does not accept
 open items: see 'lockstep operator open-item --help'. Open items do not change the exit status.
 
-The command reads the threshold number of key shares, lists the changes, and asks for confirmation. Use the shares
+The command reads the threshold number of key shares and lists the changes. Use the shares
 that were valid on the returning nodes. You can safely interrupt the command and run it again. The exit status is 1 if
 any node has not yet joined or still has unmerged data.
 
 Each returning node keeps a copy of its data from before the rejoin (its "former state"). The copy is deleted 30 days
-after you merge it or abandon it with --give-up. Keys that exist only in an abandoned copy are then lost
-permanently.`,
+after you merge it, or 30 days after you abandon it with --give-up. Keys that exist only in an abandoned copy are
+then lost permanently.`,
 		Example: `  lockstep operator site rejoin a --dry-run
   lockstep operator site rejoin a --yes < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -176,10 +176,10 @@ func (a commands) rekeyFinish() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones",
 		Args: keyshares.Args,
-		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
-same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. A node that is unreachable during the change
-seals itself after it reconnects. On a terminal, the command asks for confirmation if a holder has not run
-'lockstep operator rekey prove'.
+		Long: `Activates the new key shares and invalidates the old ones. The command needs a threshold of the new
+shares. Enter them in the same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. A node that is
+unreachable during the change seals itself after it reconnects. On a terminal, the command asks for confirmation if a
+holder has not run 'lockstep operator rekey prove'.
 
 The old shares can always decrypt older backups and copies of data directories. Keep the old shares for as long as you
 keep those backups and copies. If any nodes missed a failover, also keep the old shares until you have merged the data

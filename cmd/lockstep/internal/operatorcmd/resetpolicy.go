@@ -21,9 +21,9 @@ func (a commands) operatorResetKeyPolicy() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset-key-policy KEY [SHARE...]", Short: "Reset the policy of a key that nobody can manage",
 		Args: cli.Between(1, 33, "KEY"),
-		Long: `Replaces the policy of a key in any account with the default policy, which defers to that account's
-root user and identity policies. The command requires the threshold number of key shares. Enter them at hidden
-prompts, on standard input, or as arguments.
+		Long: `Replaces the policy of a key in any account with the default policy. The default policy gives access
+to that account's root user, and lets the account's identity policies grant access. The command requires the
+threshold number of key shares. Enter them at hidden prompts, on standard input, or as arguments.
 
 Anyone who had access only through the old policy loses that access. The old policy is printed, so that you can
 correct it and put it back. The command does not revoke the key's grants or cancel a scheduled deletion.

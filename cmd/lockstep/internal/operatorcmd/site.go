@@ -36,9 +36,10 @@ func (a commands) siteBound() *cobra.Command {
 	var r kms.SetSiteBoundRequest
 	cmd := &cobra.Command{
 		Use: "bound SITE DURATION", Short: "Set how long a disconnected site keeps serving requests",
-		Long: `Sets a site's revocation bound: how long its nodes keep serving cryptographic requests while the site
-is disconnected, from 1s to 7d. During that time, the nodes still accept keys and credentials that were revoked after
-the site was disconnected. Specify 'default' to use the cluster's revocation_bound setting.
+		Long: `Sets a site's revocation bound to a duration from 1s to 7d. The bound is how long the site's nodes
+keep serving cryptographic requests while the site is disconnected. During that time, the nodes still accept keys and
+credentials that were revoked after the site was disconnected. Specify 'default' to use the cluster's
+revocation_bound setting.
 
 Set the bound before an outage. A site that is already disconnected keeps its previous bound until it reconnects.`,
 		Example: "  lockstep operator site bound b 3d\n  lockstep operator site bound b default",
@@ -77,7 +78,7 @@ func (a commands) siteSwitchover() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "switchover SITE", Short: "Move the voter and leader roles to a site", Args: cli.Exactly("SITE"),
 		Long: `Makes the nodes of SITE the voters, even if they are configured as replicas, and waits until one
-of them is the leader. The nodes of all other sites keep serving as standbys, without a vote. No requests or
+of them is the leader. The nodes of all other sites keep serving as non-voting standbys. No requests or
 writes are lost.
 
 The cluster must have a leader, and the nodes at SITE must be healthy and unsealed. The cluster finishes the switch by

@@ -21,7 +21,7 @@ their own copy of the data until the network recovers. The command refuses to fa
 has a leader.
 
 After the failover, the cluster lacks any changes that had not been replicated to the surviving nodes, including
-revocations. The command shows the period from which changes may be missing, and asks for confirmation. Nodes that do
+revocations. The command shows the time range of the changes that may be missing. Nodes that do
 not participate in the failover are reported as "left behind". Keep their data directories, so that you can recover
 the missing changes later with
 'lockstep operator rejoin'.`), "Fail over to the surviving nodes after quorum is lost")

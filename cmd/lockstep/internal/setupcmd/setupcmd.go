@@ -33,9 +33,9 @@ func Command(app *cli.App, maxNodes int) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "setup --out DIR NAME=HOST...", Short: "Write the certificates and configuration of a new cluster",
 		Args: cli.AtLeast("NAME=HOST"),
-		Long: `Writes a folder DIR/NAME for each node, with its config.yaml and certificates, to be copied to
-/etc/lockstep on that node. DIR/operator gets the CA and a profile for the command line; do not copy it to the
-nodes. The command contacts no machine, and prints the next steps.
+		Long: `Writes each node's config.yaml and certificates to the folder DIR/NAME. Copy that folder to
+/etc/lockstep on the node. The folder DIR/operator contains the CA and a profile for the command line. Do not copy
+DIR/operator to the nodes. The command prints the next steps, and does not contact any machine.
 
 HOST is the DNS name or IP address under which clients and the other nodes reach
 the node. By default, the node listens on port 8200 for API clients, 8300 for
