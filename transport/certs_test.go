@@ -243,7 +243,8 @@ func TestRenewCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := leaf(old.IssueNode("node-0", nil, Validity{}))
-	if _, err := old.Renew(node, Validity{}); err == nil || !strings.Contains(err.Error(), "renew the CA certificate first") {
+	if _, err := old.Renew(node, Validity{}); err == nil ||
+		!strings.Contains(err.Error(), "renew the CA certificate first") {
 		t.Errorf("by a CA that has expired: %v", err)
 	}
 	if _, err := ca.Renew(old.Cert, Validity{}); err == nil {

@@ -52,7 +52,8 @@ func TestLint(t *testing.T) {
 		{IdentityPolicy, when("Allow", `§"ForAllValues:StringEquals":{"aws:TagKeys":"a"},"Null":{"aws:TagKeys":"true"}`), []string{"true when the key is absent"}},
 
 		{IdentityPolicy, on(`"kms:Encrypt"`, `§"`+arn+`alias/app"`), []string{"specify the key by its ARN"}},
-		{IdentityPolicy, on(`"kms:Encrypt"`, `["`+arn+`key/k",§"`+arn+`alias/app"]`), []string{"specify the key by its ARN"}},
+		{IdentityPolicy, on(`"kms:Encrypt"`, `["`+arn+`key/k",§"`+arn+`alias/app"]`),
+			[]string{"specify the key by its ARN"}},
 		{IdentityPolicy, on(`["kms:CreateAlias",§"kms:Encrypt"]`, `"`+arn+`alias/app"`), []string{"does not name"}},
 		{IdentityPolicy, on(`["kms:CreateAlias","kms:Encrypt"]`, `["`+arn+`alias/app","arn:aws:kms:*:*:key/*"]`), nil},
 		{IdentityPolicy, on(`"kms:*"`, `["`+arn+`alias/app","arn:aws:kms:*","arn:aws:*:*:*:*","arn:aws:kms:*:*:k*"]`), nil},

@@ -621,7 +621,8 @@ func TestTLSWithOurCertificates(t *testing.T) {
 	defer s.Close()
 
 	env := map[string]string{"LOCKSTEP_ADDR": s.URL}
-	if code, _, stderr := lockstep(t, env, "", "operator", "status"); code != 1 || !strings.Contains(stderr, "no node is responding") {
+	if code, _, stderr := lockstep(t, env, "", "operator", "status"); code != 1 ||
+		!strings.Contains(stderr, "no node is responding") {
 		t.Errorf("without the CA: %d %q", code, stderr)
 	}
 	env["LOCKSTEP_CACERT"] = filepath.Join(dir, "ca.pem")

@@ -78,7 +78,7 @@ func OpenItemAdvice(ctx context.Context, a *cli.App, addr string, merges ...cere
 Below level 5, the cluster does not record unapplied changes, and those changes
 may not all be listed. Manually repeat the revocations and other changes that
 you need, or finish the upgrade and run this command again within 30 days.
-To check the cluster's feature level:
+To check the cluster's storage format level:
   lockstep operator level
 `
 	}

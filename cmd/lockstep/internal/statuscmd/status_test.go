@@ -97,7 +97,8 @@ func TestWarnings(t *testing.T) {
 		change   func(*status.Node)
 		want     string
 	}{
-		"no answer":   {change: func(n *status.Node) { n.Health, n.Error = nil, "refused" }, want: "http://node-0 is not responding: refused"},
+		"no answer": {change: func(n *status.Node) { n.Health, n.Error = nil, "refused" },
+			want: "http://node-0 is not responding: refused"},
 		"sealed":      {change: func(n *status.Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
 		"reason":      {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
 		"warned":      {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
@@ -190,7 +191,8 @@ func TestStatusAsksWhoAnswers(t *testing.T) {
 	defer s.Close()
 	var b bytes.Buffer
 	err := run(t.Context(), 0, &b, map[string]string{"LOCKSTEP_ADDR": s.URL})
-	if err == nil || !strings.Contains(b.String(), "is not responding") || !slices.Equal(asked, []string{"/v1/sys/health"}) {
+	if err == nil || !strings.Contains(b.String(), "is not responding") ||
+		!slices.Equal(asked, []string{"/v1/sys/health"}) {
 		t.Errorf("asked for %q: %v\n%s", asked, err, b.String())
 	}
 }
