@@ -95,7 +95,7 @@ func TestAcceptorRefuses(t *testing.T) {
 		{what: "TLS 1.2", cert: n.cert("b"), tls: func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }, hello: helloOf("b")},
 		{what: "no ALPN", cert: n.cert("b"), tls: func(c *tls.Config) { c.NextProtos = nil }, hello: helloOf("b")},
 		{what: "another ALPN", cert: n.cert("b"), tls: func(c *tls.Config) { c.NextProtos = []string{"h2"} }, hello: helloOf("b")},
-		{what: "a hello with another name", cert: n.cert("b"), hello: helloOf("c"), says: `"c" but the certificate names node "b"`},
+		{what: "a hello with another name", cert: n.cert("b"), hello: helloOf("c"), says: `"c", but the certificate names node "b"`},
 		{what: "this node's own name", cert: n.cert("a"), hello: helloOf("a"), says: "both ends of the connection"},
 		{what: "another protocol", cert: n.cert("b"), hello: hello(func(h *Hello) { h.Protocol = 2 }), says: "protocol 2"},
 		{what: "no node id", cert: n.cert("b"), hello: hello(func(h *Hello) { h.NodeID = "" }), says: "no node ID"},
