@@ -72,7 +72,7 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 
 	must(theirs.Put(ctx, "shop", object{"newer": true}))
 	check(theirs.DeleteVersions(ctx, "shop/db", []int{11}))
-	s.run(t, true, "lockstep migrate vault", "team/kv/ 2 7 moved", "restores them: team/kv/shop/db",
+	s.run(t, true, "lockstep migrate vault", "team/kv/ 2 7 moved", "restore them: team/kv/shop/db",
 		"plain/ 1 1 already here")
 	checkSameSecret(t, theirs, here, "shop")
 	checkSameSecret(t, theirs, here, "shop/db")
