@@ -51,5 +51,5 @@ func TestDevSites(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-d.done
-	paste(startDev(t, base, data, envFile), "Site a has the votes")
+	paste(startDev(t, base, data, envFile), "Site a is the voting site")
 }

@@ -48,7 +48,7 @@ func TestHoldDeletions(t *testing.T) {
 	o.wantText(true, release+" --hold-deletions --yes", "on hold: 1.")
 	o.wantText(false, "doctor", "deletions of keys are held (1)")
 	o.wantText(true, release, key)
-	o.wantText(true, release+" --dry-run", "No deletion is held")
+	o.wantText(true, release+" --dry-run", "found no held deletions")
 }
 
 func (r *rekeying) takeLevel() {

@@ -137,7 +137,7 @@ func TestHSMByThePage(t *testing.T) {
 	h.addKey(name)
 
 	h.outage("mv tokens/* away", "mv away/* tokens", "no token has the label")
-	h.outage("touch hang", "rm hang", "did not end in time")
+	h.outage("touch hang", "rm hang", "timed out")
 	h.outage(h.block("Changing the PIN", 0), h.block("Set up each node", 0), "pkcs11.pin is missing")
 	h.wrongPIN()
 }

@@ -130,7 +130,7 @@ func TestRestoreIntoNewNodesKeepsTheBounds(t *testing.T) {
 	next.c.AccessKeyID = r.c.AccessKeyID
 	next.c.SecretAccessKey = r.c.SecretAccessKey
 	next.c.Leader()
-	next.says("operator snapshot restore "+file, true, "bound of 72h", "demotion of", "removed node")
+	next.says("operator snapshot restore "+file, true, "restored to 72h", "demotion of", "removed node")
 	next.c.Unseal()
 	next.says("operator site status", true, " 3d ")
 }

@@ -84,7 +84,7 @@ func FewVotersRisk(voters int) string {
 	case 1:
 		return "with 1 voter, an acknowledged change can be lost with a single disk"
 	case 2:
-		return "with 2 voters, the failure of either stops all changes"
+		return "with 2 voters, the failure of either one stops all writes"
 	}
 	return ""
 }

@@ -31,7 +31,8 @@ func Initialize(p Params) (Config, []secret.Bytes, *Barrier, error) {
 // ever been used to unseal.
 func ReInitialize(old Config, p Params) (Config, []secret.Bytes, *Barrier, error) {
 	if old.Activated {
-		return Config{}, nil, nil, kms.Errorf(kms.CodeAlreadyInitialized, "This cluster was initialized and has been unsealed; it cannot be initialized again.")
+		return Config{}, nil, nil, kms.Errorf(kms.CodeAlreadyInitialized,
+			"This cluster has already been initialized and unsealed, so it cannot be initialized again.")
 	}
 	return initialize(old.ClusterID, p)
 }

@@ -145,7 +145,7 @@ func (c Config) checkShare(text string) (*share, error) {
 		return refuse(kms.CodeShareSuperseded, "This key share belongs to another set of this cluster's shares. Use "+
 			"the shares that begin with "+SharePrefix(c.ClusterID, c.SetID)+".")
 	case int(s.x) > len(c.ShareMACs):
-		return refuse(kms.CodeShareWrong, "This key share is well-formed, but it was never issued.")
+		return refuse(kms.CodeShareWrong, "This key share has a valid format, but it was never issued.")
 	}
 	mac := s.mac(c.ShareSalt[:])
 	if !secret.Equal(mac[:], c.ShareMACs[s.x-1][:]) {

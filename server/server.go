@@ -196,7 +196,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.node.recordEvent(eventStopping)
 	case err = <-s.fatal:
 		if errors.Is(err, ErrRestart) {
-			s.log.Warn("the node sets its state aside, and starts again as a new member")
+			s.log.Warn("the node is saving its old state and restarting as a new member")
 		} else {
 			s.log.Error("the node is stopping because of an error", "error", err)
 		}

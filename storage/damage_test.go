@@ -79,7 +79,7 @@ func TestDamagedBucketIsNotReadAsEmpty(t *testing.T) {
 	zeros := &page{head: make([]byte, 2*pageHeaderSize), size: 2 * pageHeaderSize}
 	for want, e := range map[string]element{
 		"is not a bucket": {page: zeros, n: zeros.size},
-		"is cut off":      {page: zeros, n: zeros.size - 1, flags: bucketFlag},
+		"is truncated":    {page: zeros, n: zeros.size - 1, flags: bucketFlag},
 		"is not a leaf":   {page: zeros, n: zeros.size, flags: bucketFlag},
 	} {
 		wantErrorText(t, new(boltFile).walkBucket(e, func(element) error { return nil }), want)

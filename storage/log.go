@@ -69,7 +69,7 @@ type LogOptions struct {
 // These are the errors of the log store. Each is returned wrapped with details.
 var (
 	ErrDiskLow  = errors.New("too little free disk space")
-	ErrDiskHung = errors.New("a disk write hangs")
+	ErrDiskHung = errors.New("a disk write is stalled")
 	ErrFailed   = errors.New("the log store has failed and accepts no writes until the node is restarted")
 	ErrClosed   = errors.New("the log store is closed")
 )

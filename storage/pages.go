@@ -297,7 +297,7 @@ func (f *boltFile) walkBucket(e element, do func(element) error) error {
 		return f.walkTree(root, nil, nil, 0, do)
 	}
 	if v = v[pageHeaderSize:]; len(v) < pageHeaderSize {
-		return corruptf("%s: bucket %q is cut off", e.page.name, e.key)
+		return corruptf("%s: bucket %q is truncated", e.page.name, e.key)
 	}
 	p := &page{name: fmt.Sprintf("bucket %q", e.key), head: v, size: int64(len(v)),
 		flags: int(nativeEndian.Uint16(v[8:])), count: int(nativeEndian.Uint16(v[10:]))}

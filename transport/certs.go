@@ -285,7 +285,7 @@ func (ca *CA) Renew(old *x509.Certificate, v Validity) (*x509.Certificate, error
 	}
 	if old.IsCA {
 		if key, ok := ca.key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !key.Equal(old.PublicKey) {
-			return nil, errors.New("it is the certificate of another CA, and can be renewed only with that CA's key")
+			return nil, errors.New("the certificate is for a different CA, and can be renewed only with that CA's key")
 		}
 		parent, life = template, caLife
 		template.IsCA, template.MaxPathLen, template.MaxPathLenZero, template.SubjectKeyId = true, old.MaxPathLen, old.MaxPathLenZero, old.SubjectKeyId
@@ -356,7 +356,7 @@ func (p *Pair) Save(certFile, keyFile string) error {
 // errExists returns the error for an existing file. Its advice also applies if an interrupted run left a key without
 // its certificate.
 func errExists(file string) error {
-	return fmt.Errorf("%s exists already: move it away, or write to another directory", file)
+	return fmt.Errorf("%s already exists: move it away, or write to another directory", file)
 }
 
 // WriteNew writes and syncs a file that must not exist yet.

@@ -31,13 +31,13 @@ func TestCASaveAndLoad(t *testing.T) {
 			t.Errorf("%s has mode %v, want %v", file, info.Mode(), mode)
 		}
 	}
-	if err := ca.Save(dir); err == nil || !strings.Contains(err.Error(), "exists already") {
+	if err := ca.Save(dir); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("a second save: %v", err)
 	}
 	if err := os.Remove(filepath.Join(dir, CACertFile)); err != nil {
 		t.Fatal(err)
 	}
-	if err := ca.Save(dir); err == nil || !strings.Contains(err.Error(), CAKeyFile+" exists already") {
+	if err := ca.Save(dir); err == nil || !strings.Contains(err.Error(), CAKeyFile+" already exists") {
 		t.Errorf("a save over a key alone: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, CACertFile), ca.CertPEM(), 0o644); err != nil {

@@ -35,7 +35,7 @@ func (c Change) check(r *names.Resolver, result *Result, asked []right) error {
 	}
 	reason := err.Error()
 	if IsOlderNode(err) {
-		reason = "the node runs a release before 5."
+		reason = "the node runs release 4 or earlier."
 	} else if kms.CodeOf(err) == kms.CodeAccessDenied {
 		reason = "you lack a permission. " + kms.AsError(err).Message
 	}

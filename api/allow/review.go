@@ -66,14 +66,14 @@ func fromVerdicts(a *kms.WhoCanAnswer) {
 			Access: kms.AccessConditional, Condition: "if both the key and their own account allow this action"})
 	}
 	a.NotChecked = append(a.NotChecked, "conditional access and access through roles")
-	a.Warnings = append(a.Warnings, "This list may be incomplete, because the node runs a release before 5.")
+	a.Warnings = append(a.Warnings, "This list may be incomplete, because the node runs release 4 or earlier.")
 }
 
 // AddSimulation adds the result for one identity to a review that is made of simulations.
 func AddSimulation(a *kms.WhoCanAnswer, s *kms.SimulateAnswer) {
 	reason := "you lack the permission " + kms.OpWhoCanAccess.Action
 	if s.Access == "" {
-		reason = "the node runs a release before 5"
+		reason = "the node runs release 4 or earlier"
 		a.NotChecked = appendNew(a.NotChecked, "conditional access", "permissions on keys or on a folder's contents")
 	}
 	a.Warnings = appendNew(a.Warnings, "This list may be incomplete, because "+reason+".")

@@ -29,7 +29,7 @@ func (c *Client) Sign(ctx context.Context, r *kms.SignRequest, opts ...Option) (
 	return do[kms.SignAnswer](ctx, c, c.routes["Sign"][0], r, opts)
 }
 
-// Verify verifies a signature. An invalid signature gives the error kms.CodeInvalidSignature.
+// Verify verifies a signature. An invalid signature returns the error kms.CodeInvalidSignature.
 func (c *Client) Verify(ctx context.Context, r *kms.VerifyRequest, opts ...Option) (*kms.VerifyAnswer, error) {
 	return do[kms.VerifyAnswer](ctx, c, c.routes["Verify"][0], r, opts)
 }
@@ -39,7 +39,7 @@ func (c *Client) GenerateMac(ctx context.Context, r *kms.GenerateMacRequest, opt
 	return do[kms.GenerateMacAnswer](ctx, c, c.routes["GenerateMac"][0], r, opts)
 }
 
-// VerifyMac verifies an HMAC. An invalid HMAC gives the error kms.CodeInvalidMac.
+// VerifyMac verifies an HMAC. An invalid HMAC returns the error kms.CodeInvalidMac.
 func (c *Client) VerifyMac(ctx context.Context, r *kms.VerifyMacRequest, opts ...Option) (*kms.VerifyMacAnswer, error) {
 	return do[kms.VerifyMacAnswer](ctx, c, c.routes["VerifyMac"][0], r, opts)
 }
@@ -374,7 +374,7 @@ func (c *Client) DeleteCustomKeyStore(ctx context.Context, r *kms.CustomKeyStore
 	return c.call(ctx, c.routes["DeleteCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// ConnectCustomKeyStore checks the proxy of a key store, which is then CONNECTED or FAILED.
+// ConnectCustomKeyStore checks the proxy of a key store, and sets the store's state to CONNECTED or FAILED.
 func (c *Client) ConnectCustomKeyStore(ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["ConnectCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
@@ -484,7 +484,7 @@ func (c *Client) PutSetting(ctx context.Context, r *kms.PutSettingRequest, opts 
 	return do[kms.SettingAnswer](ctx, c, c.routes["PutSetting"][0], r, opts)
 }
 
-// LookupEvents returns one page of the records of the audit log of all nodes, newest first.
+// LookupEvents returns one page of audit records from all nodes, newest first.
 func (c *Client) LookupEvents(ctx context.Context, r *kms.LookupEventsRequest, opts ...Option) (*kms.LookupEventsAnswer, error) {
 	return do[kms.LookupEventsAnswer](ctx, c, c.routes["LookupEvents"][0], r, opts)
 }
@@ -529,7 +529,7 @@ func (c *Client) SetSiteBound(ctx context.Context, r *kms.SetSiteBoundRequest, o
 	return do[kms.SitesAnswer](ctx, c, c.routes["SetSiteBound"][0], r, opts)
 }
 
-// SwitchoverSite starts to move the votes and the leadership to a site. ListSites shows when that is done.
+// SwitchoverSite starts to move the voter and leader roles to a site. ListSites shows the progress.
 func (c *Client) SwitchoverSite(ctx context.Context, r *kms.SwitchoverSiteRequest, opts ...Option) (*kms.SitesAnswer, error) {
 	return do[kms.SitesAnswer](ctx, c, c.routes["SwitchoverSite"][0], r, opts)
 }
@@ -544,7 +544,7 @@ func (c *Client) GetLevel(ctx context.Context, opts ...Option) (*kms.LevelAnswer
 	return do[kms.LevelAnswer](ctx, c, c.routes["GetLevel"][0], nil, opts)
 }
 
-// TakeLevel moves the cluster to the newest format level that every node supports. This rules out a rollback.
+// TakeLevel finalizes an upgrade by moving the cluster to the newest format level that every node supports. Nodes can then no longer be rolled back.
 func (c *Client) TakeLevel(ctx context.Context, opts ...Option) (*kms.LevelAnswer, error) {
 	return do[kms.LevelAnswer](ctx, c, c.routes["TakeLevel"][0], nil, opts)
 }
@@ -699,7 +699,7 @@ func (c *Client) AssumeRoleWithWebIdentity(ctx context.Context, r *kms.AssumeRol
 	return do[kms.SessionAnswer](ctx, c, c.routes["AssumeRoleWithWebIdentity"][0], r, opts)
 }
 
-// RedeemLogin exchanges the code of a login at the console for temporary credentials of a role.
+// RedeemLogin exchanges the authorization code of a console login for temporary role credentials.
 func (c *Client) RedeemLogin(ctx context.Context, r *kms.RedeemLoginRequest, opts ...Option) (*kms.SessionAnswer, error) {
 	return do[kms.SessionAnswer](ctx, c, c.routes["RedeemLogin"][0], r, opts)
 }
@@ -749,7 +749,7 @@ func (c *Client) DeleteAccountAlias(ctx context.Context, r *kms.DeleteAccountAli
 	return c.call(ctx, c.routes["DeleteAccountAlias"][0], r, new(kms.Empty), opts)
 }
 
-// CreateUser creates a user. The user has no permissions until a policy gives them.
+// CreateUser creates a user. The user has no permissions until a policy grants them.
 func (c *Client) CreateUser(ctx context.Context, r *kms.CreateUserRequest, opts ...Option) (*kms.UserAnswer, error) {
 	return do[kms.UserAnswer](ctx, c, c.routes["CreateUser"][0], r, opts)
 }

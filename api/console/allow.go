@@ -58,7 +58,7 @@ func changeRights(v *visit, target *allow.Target, group, argument, page string) 
 	}
 	done := "The " + noun + " " + path.Base(arn) + " may now " + strings.Join(result.Rights, " and ") + "."
 	if len(result.Rights) == 0 {
-		done = "This form now gives the " + noun + " " + path.Base(arn) + " no permissions."
+		done = "The " + noun + " " + path.Base(arn) + " no longer has any permissions granted through this form."
 	}
 	done = strings.TrimSpace(done + " " + result.Warning)
 	command := fmt.Sprintf("lockstep %s %s %s --%s %s --to %s", group, do, text.ShellWord(argument), noun,

@@ -24,8 +24,8 @@ func createAccessKey(v *visit, user string) error {
 	id, shown := a.AccessKey.AccessKeyID, strings.FieldsFunc(shownCookie.get(v), func(r rune) bool { return r == '.' })
 	if slices.Contains(shown, id) {
 		v.redirect(identityPage("user", user), flashMessage{Bad: true,
-			Text: "This form has created " + id + " already, " +
-				"and its secret is not shown again. If the secret is lost, delete the access key and create another."})
+			Text: "This form has already created " + id + ", and its secret is not shown again. If the secret is " +
+				"lost, delete the access key and create another."})
 		return nil
 	}
 	shownCookie.set(v, strings.Join(append(shown[max(0, len(shown)-maxShown+1):], id), "."))

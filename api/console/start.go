@@ -173,9 +173,9 @@ func verifySavedShare(v *visit) error {
 		}
 		if missing == 1 && (a == nil || a.Sealed && !a.Opening) {
 			startCookie.set(v, "")
-			return v.redirectWithError(unsealPath, kms.Errorf(kms.CodeSealed, "Every share is proven, but the "+
-				"cluster is still sealed, because submitted shares expire after 15 minutes or a restart. Ask the "+
-				"holders to submit their shares again."))
+			return v.redirectWithError(unsealPath, kms.Errorf(kms.CodeSealed, "All shares were verified, but the "+
+				"cluster is still sealed because some submissions expired. Submissions expire after 15 minutes or a "+
+				"restart. Ask the holders to submit their shares again."))
 		}
 	}
 	if missing == 1 {

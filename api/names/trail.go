@@ -58,7 +58,8 @@ func isID(typed string) bool {
 func Doubts(q *kms.LookupEventsRequest) (all []string) {
 	known := slices.ContainsFunc(Operations, func(o *kms.Operation) bool { return o.Name == q.EventName })
 	if q.EventName != "" && !known {
-		all = append(all, fmt.Sprintf("%.60q is not an operation, so check the event's spelling.", q.EventName))
+		all = append(all, fmt.Sprintf("%.60q is not a known operation. Check the spelling of the event name.",
+			q.EventName))
 	}
 	if who := cmp.Or(q.Principal, q.UserName); who != "" {
 		all = append(all, fmt.Sprintf("The search used the principal %.200q.", who))

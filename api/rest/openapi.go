@@ -150,8 +150,8 @@ func describePermissions(op *kms.Operation) string {
 		said += " Accepts a key of another account if it is named by its ARN."
 	}
 	if op.Revokes {
-		said += " By default, the response waits up to 2 seconds for every node to see the change. See `wait`." +
-			" If a site is out of contact and may still serve, the response has `awaiting_sites`, a list of " +
+		said += " By default, the response waits up to 2 seconds for every node to see the change. See `wait`. If a " +
+			"site is unreachable and may still be serving requests, the response has `awaiting_sites`, a list of " +
 			"AwaitedSite."
 	}
 	if _, ok := op.NewRequest().(*kms.SecretVersionsRequest); ok {
@@ -280,7 +280,7 @@ func (g *generator) parameters(rt wire.Route) (params []any) {
 			"has status 202 and lists the nodes that have not seen the change.", false, object{"type": "string"})
 	case !op.Crypto:
 		add("stale", "query", "If true, the node responds from its own state without asking the leader, as long as "+
-			"it holds its lease.", false, object{"type": "boolean"})
+			"its lease is valid.", false, object{"type": "boolean"})
 	}
 	return params
 }

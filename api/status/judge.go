@@ -108,7 +108,7 @@ func (r *Report) Judge(now time.Time) {
 	r.judgeLeaderless()
 	// The operators of one site often cannot reach the other, whose nodes the leader vouches for.
 	if r.Members > len(r.Nodes) && len(r.sites()) < 2 {
-		r.Warn("addresses", "the cluster has %d members and only %s %s asked", r.Members,
+		r.Warn("addresses", "the cluster has %d members, but only %s %s queried", r.Members,
 			text.Count(len(r.Nodes), "address"), text.Plural(len(r.Nodes), "was", "were"))
 	}
 }
@@ -150,7 +150,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	s.Each("lockstep_disk_free_bytes", func(m *dto.Metric) {
 		free, dir := Number(m), Label(m, "directory")
 		if size := s.Sum("lockstep_disk_size_bytes", "directory", dir); LowSpace(free, size) {
-			r.Warn("space", "%s: %.1f GB are free for the %s directory", name, free/1e9, dir)
+			r.Warn("space", "%s: only %.1f GB of space is free for the %s directory", name, free/1e9, dir)
 		}
 	})
 	s.Each("lockstep_disk_remaining_seconds", func(m *dto.Metric) {

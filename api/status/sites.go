@@ -115,7 +115,7 @@ func (r *Report) JudgeSites(now time.Time) {
 		r.Warn("unplaced", "%s %s no site", strings.Join(names, ", "), text.Plural(len(names), "has", "have"))
 	}
 	if r.Sites.Switching {
-		r.Warn("switching", "the votes are still moving after %s", "a switchover or failover")
+		r.Warn("switching", "the voter roles are still being transferred after %s", "a switchover or failover")
 	}
 }
 
@@ -131,10 +131,10 @@ func (r *Report) judgeSite(s kms.Site, now time.Time) {
 	case r.Sites.Leader == "": // Only a leader knows how the sites are.
 	case len(s.Nodes) == 0 && len(s.Unmerged) > 0 && s.ServesUntil == nil: // Only its unmerged changes remain.
 	case s.Away && s.ServesUntil != nil && s.ServesUntil.After(now):
-		r.Warn("site_away", "site %s is away (behind: %s), and may serve for another %s", s.Name, Behind(s),
+		r.Warn("site_away", "site %s is unreachable (lag: %s), and may serve for another %s", s.Name, Behind(s),
 			Span(s.ServesUntil.Sub(now).Seconds()))
 	case s.Away:
-		r.Warn("site_away", "site %s is away (behind: %s)", s.Name, Behind(s))
+		r.Warn("site_away", "site %s is unreachable (lag: %s)", s.Name, Behind(s))
 	case s.PastBound > 0:
 		r.Warn("site_behind", "site %s has been behind for longer than its revocation bound, so %s %s not serve",
 			s.Name,
@@ -203,12 +203,12 @@ func SiteTolerance(all *kms.SitesAnswer) string {
 		}
 	}
 	if len(critical) > 0 {
-		return fmt.Sprintf("Without site %s there is no majority.", strings.Join(critical, " or "))
+		return fmt.Sprintf("The cluster loses its quorum if site %s fails.", strings.Join(critical, " or "))
 	}
 	if len(all.Unplaced) > 0 {
-		return "The majority may depend on the nodes that have no site."
+		return "The quorum may depend on the nodes that have no site."
 	}
-	return "No single site is needed for the majority."
+	return "The cluster keeps its quorum if any single site fails."
 }
 
 // Span formats seconds in at most two units, such as 0.4s, 1m30s or 6d23h. It rounds down from a minute on.

@@ -22,8 +22,8 @@ func (r *Report) judgeUnseal(addr string, h *wire.HealthAnswer) {
 		}
 		r.Warn("unseal_fails", "%s cannot unseal automatically: its provider is failing", h.Name)
 	case ceremony.AutoUnsealCycle:
-		r.Warn("unseal_cycle", "%s is unsealed by a cluster that this cluster unseals in turn: when both are down, "+
-			"both stay sealed", h.Name)
+		r.Warn("unseal_cycle", "%s is unsealed by another cluster, which is in turn unsealed by this one: if both go "+
+			"down, both stay sealed", h.Name)
 	case ceremony.AutoUnsealMissing:
 		r.Warn("unseal_key", "%s cannot unseal automatically: the cluster has no key for its provider", h.Name)
 		if strings.Contains(addr, "://") { // The command acts on the first address only.

@@ -88,7 +88,8 @@ func (f tokenField) revoke(r *request) (*response, error) {
 		return nil, f.translate(err, kms.CodeValidation, "token not found")
 	case revoked.Unverified:
 		return &response{warnings: []string{unknown,
-			"not all tokens are stored: if a token in this account has this accessor, it is now revoked"}}, nil
+			"if a token in this account has this accessor, it is now revoked; Lockstep cannot confirm that it " +
+				"exists, because not all tokens are stored"}}, nil
 	}
 	return noContent(), nil
 }

@@ -31,7 +31,7 @@ func (r *request) macRequest() *crypto.TransitSignRequest {
 	if q.Hash = cmp.Or(hashes[name], oldHashes[name]); q.Hash == 0 && name != "" {
 		r.refuse("the hash algorithm must be sha2-N or sha3-N, where N is 224, 256, 384 or 512")
 	}
-	r.forbid("signatures and HMACs cover their input only", "signature_context")
+	r.forbid("signatures and HMACs cover only their input", "signature_context")
 	if context := r.canonicalBase64("context"); context != "" {
 		q.EncryptionContext = map[string]string{kms.VaultContext: context}
 	}

@@ -48,7 +48,7 @@ func accountAliasRoutes() []Route {
 func userRoutes() []Route {
 	return []Route{
 		opRoute(kms.OpCreateUser, "POST", "/v1/users",
-			"Creates a user. The user has no permissions until a policy gives them."),
+			"Creates a user. The user has no permissions until a policy grants them."),
 		opRoute(kms.OpListUsers, "GET", "/v1/users", "Lists the users of the account.", "Returns one page of users."),
 		opRoute(kms.OpGetUser, "GET", "/v1/users/{name}", "Describes a user."),
 		opRoute(kms.OpDeleteUser, "DELETE", "/v1/users/{name}",
@@ -119,7 +119,7 @@ func groupRoutes() []Route {
 
 func roleRoutes() []Route {
 	return []Route{
-		opRoute(kms.OpCreateRole, "POST", "/v1/roles", "Creates a role; its trust policy says who may assume it.",
+		opRoute(kms.OpCreateRole, "POST", "/v1/roles", "Creates a role. Its trust policy defines who may assume it.",
 			"Creates a role."),
 		opRoute(kms.OpListRoles, "GET", "/v1/roles", "Lists the roles of the account.", "Returns one page of roles."),
 		opRoute(kms.OpGetRole, "GET", "/v1/roles/{name}", "Describes a role with its trust policy.",
@@ -240,7 +240,7 @@ func providerRoutes() []Route {
 // redeemLoginRoute returns the route of AssumeRoleWithWebIdentity whose proof is a code from the console.
 func redeemLoginRoute() Route {
 	r := opRoute(kms.OpAssumeRoleWithWebIdentity, "POST", "/v1/redeem-login",
-		"Exchanges the code of a login at the console for temporary credentials of a role.")
+		"Exchanges the authorization code of a console login for temporary role credentials.")
 	r.Name, r.Request = "RedeemLogin", reflect.TypeFor[kms.RedeemLoginRequest]()
 	return r
 }

@@ -116,7 +116,7 @@ func (n *node) checkAnchors() {
 		case n.beganAfter(a) && !n.resumedFrom(a):
 			if g != nil && g == n.prefix && !a.former && len(n.v.chains[n.Name]) == 1 {
 				a.owner = n
-				n.remark(g.place, a.Seq, "the checkpoint is older than these files, so truncation is not detected")
+				n.remark(g.place, a.Seq, "the checkpoint is older than these files, so truncation cannot be detected")
 			}
 			continue
 		case a.former && n != n.v.chains[n.Name][0] && n.Heads == 0: // Leave it to an earlier chain.

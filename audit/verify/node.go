@@ -301,7 +301,7 @@ func (n *node) readStart(r *record, e *startedEvent) {
 		n.remark(r.place, r.seq(), "the machine restarted after an unclean stop, so its last records may be lost; "+
 			"'audit.durability: fsync' prevents that")
 	} else if !e.Clean {
-		n.remark(r.place, r.seq(), "the node restarted after an unclean stop, or with a sink that had failed")
+		n.remark(r.place, r.seq(), "the node restarted after an unclean stop, or after a sink failure")
 	}
 	for name := range strings.SplitSeq(e.Sinks, ",") {
 		n.v.seeSink(name)

@@ -115,13 +115,13 @@ var reasons = [...]string{
 	TrustDelegates:             "the trust policy delegates to the caller's account",
 	KeyPolicySilent:            "no statement of the key policy allows it and the key policy does not delegate it to the account",
 	DelegatedButIdentitySilent: "the key policy delegates to the account but no identity policy of the caller allows it",
-	ForeignIdentitySilent: "the key policy allows a caller from another account but no identity policy of the " +
+	ForeignIdentitySilent: "the key policy allows a caller from another account, but no identity policy of the " +
 		"caller allows it",
 	ForeignWithoutPolicy:   "the resource belongs to another account and has no policy of its own",
 	IdentitySilent:         "no identity policy of the caller allows it",
 	LimitedByBoundary:      "the permissions boundary of the caller does not allow it",
 	LimitedBySession:       "no session policy of the caller allows it",
-	GrantButIdentitySilent: "a grant allows it but no identity policy of the caller does",
+	GrantButIdentitySilent: "a grant allows it, but the caller's identity policies do not",
 	TrustSilent:            "no statement of the trust policy allows it",
 	UnreadablePolicy:       "an applicable policy cannot be read",
 	UnreadableBoundary:     "the permissions boundary of the caller cannot be read",

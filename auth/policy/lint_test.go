@@ -68,7 +68,10 @@ func TestLint(t *testing.T) {
 				`"},"Action":["kms:*",§"kms:ListKeys","kms:CreateAlias"],"Resource":"*"}`), []string{"no effect"}},
 
 		{IdentityPolicy, when("Allow", `"StringEquals":{§"kms:ViaService":"s3.us-east-1.amazonaws.com"}`), []string{"can never apply"}},
-		{IdentityPolicy, when("Deny", `"StringNotEquals":{§"kms:ViaService":"s3.us-east-1.amazonaws.com",§"aws:SourceVpce":"vpce-1"}`), []string{"always holds", "always holds"}},
+		{IdentityPolicy,
+			when("Deny",
+				`"StringNotEquals":{§"kms:ViaService":"s3.us-east-1.amazonaws.com",§"aws:SourceVpce":"vpce-1"}`),
+			[]string{"always true", "always true"}},
 		{IdentityPolicy, when("Deny", `"Null":{§"aws:PrincipalOrgID":"false"}`), []string{"can never apply"}},
 		{IdentityPolicy, when("Allow", `"Null":{"kms:ViaService":"true"},"StringEqualsIfExists":{"aws:PrincipalOrgID":"o-1"}`), nil},
 		{IdentityPolicy, when("Allow", `"StringEquals":{"kms:RequestAlias":[§"shop","alias/shop","${aws:username}",§"alias/s*"]}`), []string{`begin with "alias/"`, "StringLike"}},

@@ -149,8 +149,8 @@ func (l *linter) warnAbsentKey(op operator, quantified quantifier, ifExists bool
 	case l.deny || !op.null && !ifExists:
 		// An Allow statement with Null or IfExists gets no warning, because its author expects that the key can be
 		// absent.
-		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the condition always "+
-			"holds. Remove the condition or the statement.")
+		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the condition is "+
+			"always true. Remove the condition or the statement.")
 	}
 }
 

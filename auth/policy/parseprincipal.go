@@ -16,7 +16,7 @@ func (c *compiler) principalElement(s *statement, n *node) {
 	case c.kind == TrustPolicy && not != nil:
 		c.fail(not.offset, "A trust policy must use Principal and cannot have NotPrincipal.")
 	case not != nil && !s.deny:
-		c.fail(not.offset, "NotPrincipal with Allow would let in everyone else: use Principal, or Deny.")
+		c.fail(not.offset, "NotPrincipal with Allow would allow everyone else: use Principal, or Deny.")
 	}
 	m, isNot := c.elementOrNegation(n, "Principal", "NotPrincipal")
 	s.notPrincipal = isNot

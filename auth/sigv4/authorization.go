@@ -51,8 +51,8 @@ func parseAuthorization(header string, h http.Header) (authorization, error) {
 				"'.")
 		}
 		if *into != "" || value == "" {
-			return authorization{}, errIncomplete("Authorization header has the parameter '" + key +
-				"' empty or more than once.")
+			return authorization{}, errIncomplete("The '" + key + "' parameter of the Authorization header is empty " +
+				"or repeated.")
 		}
 		*into = value
 	}

@@ -50,7 +50,8 @@ func TestRefusals(t *testing.T) {
 		{"no date", func(r *Request) { r.Header.Del("X-Amz-Date") }, Incomplete, "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header. " + hash},
 		{"no equal sign", auth("Credential=", "Credential"), Incomplete, "Invalid key=value pair (missing equal-sign) in Authorization header (hashed with SHA-256 and encoded with Base64): '"},
 		{"trailing comma", auth("SignedHeaders", ", SignedHeaders"), Incomplete, "Invalid key=value pair"},
-		{"twice", auth("Credential=", "Credential=x, Credential="), Incomplete, "Authorization header has the parameter 'Credential' empty or more than once."},
+		{"twice", auth("Credential=", "Credential=x, Credential="), Incomplete,
+			"The 'Credential' parameter of the Authorization header is empty or repeated."},
 		{"unknown part", auth("Credential=", "Nonce=1, Credential="), Incomplete, "Authorization header has the unknown parameter 'Nonce'."},
 		{"part in lower case", auth("Credential=", "credential="), Incomplete, "Authorization header has the unknown parameter 'credential'."},
 		{"upper-case signature", func(r *Request) {

@@ -193,7 +193,8 @@ func addPolicyTests(tests map[string]commandTest, noun string, ops [9]*kms.Opera
 		tests[noun+" boundary put"] = commandTest{noun + " boundary put n " + policyARN, "", ops[7],
 			&kms.PutBoundaryRequest{Name: "n", PermissionsBoundary: policyARN},
 			"n now has the permissions boundary " + policyARN + ".\n", "{}"}
-		tests[noun+" boundary delete"] = commandTest{noun + " boundary delete n", "", ops[8], n, "n has no boundary.\n", "{}"}
+		tests[noun+" boundary delete"] = commandTest{noun + " boundary delete n", "", ops[8], n,
+			"n has no permissions boundary.\n", "{}"}
 	}
 }
 

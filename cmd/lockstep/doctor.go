@@ -32,6 +32,9 @@ certificates, free space, the audit log, key shares, backups, versions, storage 
 tolerance. It lists keys that nobody can manage, limits that are nearly reached, and changes that are waiting
 for approval. It suggests a fix for each problem, and always lists what it could not check.
 
+The backup check uses the result of each node's last backup. To check that the file still exists, run
+'lockstep operator snapshot verify'.
+
 The command also lists unmet items of the production checklist. The checklist covers separate machines, synchronized
 clocks, no swap, memory and open file limits, a remote copy of the audit log, scheduled backups, more key shares than
 the threshold, and a root access key that is not in daily use. Unmet items count as problems only if you pass
@@ -116,7 +119,7 @@ func checkDataDir(d *statuscmd.Diagnosis, dir string) error {
 	}
 	free, size, err := offline.Space(dir)
 	if err == nil && status.LowSpace(float64(free), float64(size)) {
-		addFinding(d, "space", fmt.Sprintf("%.1f GB are free for the data directory", float64(free)/1e9))
+		addFinding(d, "space", fmt.Sprintf("only %.1f GB of space is free for the data directory", float64(free)/1e9))
 	}
 	return err
 }

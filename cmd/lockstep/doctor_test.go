@@ -92,7 +92,7 @@ func TestDoctor(t *testing.T) {
 	if code != 1 || !strings.Contains(stdout, "! nodes that cannot read all of their audit files: 1\n") ||
 		!strings.Contains(stdout, "! nobody has submitted a key share since 2025-01-02\n") ||
 		!strings.Contains(stdout,
-			"! a rekey has been in progress since 1970-01-01, and nobody has proven share 2, 3\n") {
+			"! a rekey has been in progress since 1970-01-01, and nobody has confirmed receipt of share 2, 3\n") {
 		t.Errorf("%d %q", code, stdout)
 	}
 	if code, _, _ := lockstep(t, env, "", "doctor", "--data-dir", t.TempDir()); code != 1 {

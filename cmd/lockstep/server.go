@@ -51,7 +51,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 	flags := cmd.Flags()
 	flags.StringVar(&path, "config", "", "YAML file with this node's settings")
 	flags.BoolVar(&check, "check", false, "validate the configuration and exit")
-	flags.BoolVar(&exitWithStdin, "exit-with-stdin", false, "stop when standard input ends")
+	flags.BoolVar(&exitWithStdin, "exit-with-stdin", false, "stop when standard input is closed")
 	_ = flags.MarkHidden("exit-with-stdin")
 	all := config.Settings()
 	for _, s := range all {

@@ -44,7 +44,8 @@ func TestSiteCommands(t *testing.T) {
 		want string
 	}{
 		"the votes still move after the leader has": {listing(twoSites("b", true), twoSites("b", false)),
-			"switchover b", 0, "node-0 leads.\nVotes: 0 at site a, 1 at site b; node-1 leads.\nSite b has the votes"},
+			"switchover b", 0,
+			"node-0.\nVoters: 0 at site a, 1 at site b. The leader is node-1.\nSite b is the voting"},
 		"too slow":      {&node{}, "switchover b --within 1ms", 1, "continues in the background"},
 		"may not watch": {refuse(kms.OpListSites, kms.CodeAccessDenied), "switchover b", 1, "the switch has begun"},
 		"swapped":       {&node{}, "bound 3d b", 2, "from 1s to 7d"},

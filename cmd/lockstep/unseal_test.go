@@ -46,5 +46,5 @@ func TestUnsealReachesTheSealedNode(t *testing.T) {
 	if len(nodes[0].given) > 0 || nodes[1].sealed || nodes[2].sealed {
 		t.Errorf("the shares went to %v, %v and %v", nodes[0].given, nodes[1].given, nodes[2].given)
 	}
-	holder.gets(0, "operator unseal", "unsealed already")
+	holder.gets(0, "operator unseal", "already unsealed")
 }

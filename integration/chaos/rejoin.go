@@ -229,7 +229,7 @@ func (w *wayBack) keepUnmerged(ctx context.Context, a *ceremony.RejoinSiteAnswer
 		}
 		w.abandoned.sources = append(w.abandoned.sources, &mergeSource{content: content.Bytes(), former: true})
 		for _, other := range a.Unfinished {
-			if other == d || strings.Contains(other.How, "has no more than "+d.Name) {
+			if other == d || strings.Contains(other.How, "beyond those in the log of "+d.Name) {
 				q.GiveUp = append(q.GiveUp, other.Name)
 			}
 		}

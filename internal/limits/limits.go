@@ -62,9 +62,10 @@ func (l *Limit) Threshold() float64 {
 	return 0.9
 }
 
-// Warning returns the text of the node warning. It names no holder, because anyone may read it.
+// Warning returns the text of the node warning. It names no holder, because anyone may read it. The CLI
+// compares this text with the node's, so it must not change between releases.
 func (l *Limit) Warning() string {
-	return "the limit on " + l.Items + " per " + l.Per + " is reached or nearly so"
+	return "the limit on " + l.Items + " per " + l.Per + " is reached or nearly reached"
 }
 
 // Use is how much of a limit one holder uses.

@@ -80,7 +80,7 @@ func (p *program) call(ctx context.Context, operation string, input []byte, env 
 	case out := <-done:
 		return out
 	case <-time.After(3 * pipeWait):
-		return outcome{err: fmt.Errorf("%s %s did not end in time, and cannot be killed", p.path, operation)}
+		return outcome{err: fmt.Errorf("%s %s timed out, and cannot be killed", p.path, operation)}
 	}
 }
 
@@ -129,9 +129,9 @@ func (p *program) run(ctx context.Context, operation string, input []byte, env [
 	case len(stdout.bytes) > maxStdout:
 		err = errTooLong
 	case err != nil && ctx.Err() != nil:
-		err = errors.New("it did not end in time, and was killed")
+		err = errors.New("it timed out, and was killed")
 	case errors.Is(err, syscall.ENOEXEC), errors.Is(err, fs.ErrNotExist):
-		err = fmt.Errorf("%w; a script needs a first line such as #!/bin/sh, and Unix line ends", err)
+		err = fmt.Errorf("%w; a script needs a first line such as #!/bin/sh, and Unix line endings", err)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
 	case len(stdout.bytes) == 0:
 		err = errors.New("it printed nothing")

@@ -60,7 +60,7 @@ func (p *program) Encrypt(ctx context.Context, cluster string, key []byte) (stri
 		return "", nil, out.err
 	case bytes.Contains(out.stdout, text[len(text)-2*len(key):]):
 		out.stdout.Wipe()
-		return "", nil, fmt.Errorf("%s encrypt printed its input unencrypted", p.path)
+		return "", nil, fmt.Errorf("'%s encrypt' printed its input unencrypted", p.path)
 	case out.keyName != "":
 		return SchemeExec + out.keyName, out.stdout, nil
 	}

@@ -184,7 +184,7 @@ func TestProgramThatHangsIsKilledWithItsChildren(t *testing.T) {
 
 	p, _ = script(t, "sleep 20")
 	p.timeout = 200 * time.Millisecond
-	wantError(t, roundTrip(t.Context(), p), "did not end in time")
+	wantError(t, roundTrip(t.Context(), p), "timed out")
 }
 
 func TestProgramFinishesAfterItsCallerLeft(t *testing.T) {
@@ -209,7 +209,7 @@ func TestProgramMustBeTrusted(t *testing.T) {
 		noError(t, os.Chmod(path, 0o700))
 	}
 	writeProgram(t, p.path, "#!/bin/sh\r\n")
-	wantError(t, roundTrip(t.Context(), p), "Unix line ends")
+	wantError(t, roundTrip(t.Context(), p), "Unix line endings")
 	if os.Geteuid() == 0 {
 		noError(t, os.Chown(p.path, 1, 1))
 		wantError(t, roundTrip(t.Context(), p), "another user")

@@ -32,7 +32,7 @@ type Provider interface {
 }
 
 // ErrOtherKey means that a ciphertext was made with a different key than the provider has.
-var ErrOtherKey = errors.New("the provider has another key, not the one that encrypted the data")
+var ErrOtherKey = errors.New("the provider's key is not the one that encrypted the data")
 
 // The schemes of provider addresses and key names.
 const (

@@ -65,8 +65,8 @@ func Parse(texts []string) ([]Recipient, error) {
 			case i + 1: // listed twice for the same holder
 			default:
 				return nil, kms.Errorf(kms.CodeValidation,
-					"Recipient %d is named twice: recipient %d has the same key, and each recipient can hold only "+
-						"one share.", i+1, first)
+					"Recipient %d has the same key as recipient %d. Each recipient can hold only one share.",
+					i+1, first)
 			}
 		}
 		all[i].Name = strings.Join(names, " or ")

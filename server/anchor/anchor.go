@@ -288,7 +288,8 @@ func (a *Keeper) checkStartupTrail() error {
 		return nil
 	}
 	if missing > 0 {
-		a.node.Log.Error("audit records that this node had signed are not in its audit file: they were cut off or rewritten",
+		a.node.Log.Error("audit records that this node had signed are not in its audit file: they were truncated or "+
+			"rewritten",
 			"records", missing, "up_to", a.startupAnchor.Seq, "signed", kms.Time(a.startupAnchor.Time))
 	}
 	err := a.node.Audit.Event(eventAnchor, append(describe(*a.startupAnchor), audit.Int("missing", int64(missing)))...)

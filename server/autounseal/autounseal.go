@@ -227,7 +227,7 @@ func (u *Unsealer) setState(state ceremony.AutoUnseal, err error) {
 		u.Logger.Warn("two clusters unseal each other; both stay sealed if both restart",
 			"provider", u.At, "error", err)
 	case errors.Is(err, provider.ErrStopped):
-		u.Logger.Error("auto-unseal waits for an operator; key shares can unseal the node at any time "+
+		u.Logger.Error("auto-unseal is waiting for an operator; key shares can unseal the node at any time "+
 			"('lockstep operator unseal')", "provider", u.At, "error", err)
 	case err != nil && u.inputs.sealed:
 		u.Logger.Warn("auto-unseal failed and will be retried; key shares can unseal the node at any time "+

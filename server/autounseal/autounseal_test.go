@@ -264,7 +264,7 @@ func TestStoppedProviderResumesSoon(t *testing.T) {
 		w.set(func() { w.sealed, w.fails = true, provider.ErrStopped })
 		time.Sleep(time.Hour)
 		w.is(u, ceremony.AutoUnsealFailing, true)
-		if !u.Stopped() || strings.Count(w.log.String(), "waits for an operator") != 1 {
+		if !u.Stopped() || strings.Count(w.log.String(), "waiting for an operator") != 1 {
 			t.Error(u.Stopped(), w.log.String())
 		}
 		w.set(func() { w.fails = nil })

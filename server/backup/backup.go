@@ -184,7 +184,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	if err == nil && !q.Drill && !q.Revive && q.Agreed == "" && revivesOnlyTokens(answer) {
 		from.keepTokens = false // Release 4 needed no consent for this restore.
 		from.notes = append(from.notes, "The backup has tokens that were revoked later. Making them valid again "+
-			"requires --yes. Without that flag, the restore ends all tokens.")
+			"requires --yes. Without that flag, the restore revokes all tokens.")
 		answer, err = k.previewRestore(from)
 	}
 	switch {

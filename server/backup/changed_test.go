@@ -44,7 +44,7 @@ func TestChangedBackupIsRefusedWithItsCause(t *testing.T) {
 	w := newWorld(t)
 	otherManifest, noManifest := *w.saved, *w.saved
 	otherManifest.Proof, noManifest.Proof = w.changed(func(*seal.Config) {}).Proof, w.saved.Proof[1:]
-	const signature = "not made by a node"
+	const signature = "not created by the cluster"
 	for cause, f := range map[string]*archive.File{
 		signature:                          w.changed(func(*seal.Config) {}),
 		"the root key cannot be decrypted": w.changed(func(c *seal.Config) { c.WrappedRoot[20] ^= 1 }),

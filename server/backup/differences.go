@@ -51,7 +51,7 @@ func findRevived(then, now *catalog.View, found func(ceremony.Difference)) {
 	}
 	const bound = kms.SettingRevocationBound
 	if !then.Has(then.IDs().Setting(bound)) && then.RevocationBound() > now.RevocationBound() {
-		found(ceremony.Difference{What: "setting", Name: bound, How: "has its default again"})
+		found(ceremony.Difference{What: "setting", Name: bound, How: "is reset to its default"})
 	}
 }
 

@@ -39,7 +39,7 @@ func TestKeyWithoutItsDenyingAliasComesBackDisabled(t *testing.T) {
 	for _, side := range []*world{lost, w} {
 		side.do(kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/payroll"})
 	}
-	lists(t, w.mergeRepeating(lost.save()).Added, "comes back, Disabled")
+	lists(t, w.mergeRepeating(lost.save()).Added, "is restored, Disabled")
 }
 
 func TestDeletedUserIsNamedAfterARekeyAtLevel3(t *testing.T) {

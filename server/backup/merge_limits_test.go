@@ -37,7 +37,7 @@ func TestMergeKnowsThatDeletionsAreForgotten(t *testing.T) {
 	for range 10 {
 		w.DropTombstones()
 	}
-	lists(t, w.merge(old).Added, "comes back; it may have been removed on purpose")
+	lists(t, w.merge(old).Added, "is restored; it may have been removed on purpose")
 }
 
 func TestMergeIntoAFullAccount(t *testing.T) {

@@ -281,7 +281,7 @@ func TestRevokedSessionsAndTrust(t *testing.T) {
 	lost.do(kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "r", MaxSessionDuration: new(3600)})
 	lost.do(kms.OpUpdateAssumeRolePolicy,
 		&kms.UpdateAssumeRolePolicyRequest{Name: "r", PolicyDocument: st.TrustPolicy(ownARN("role/r"))})
-	lists(t, w.repeatRevocations(lost.save()).Repeated, "1 more session", "trust policy", "shorter sessions")
+	lists(t, w.repeatRevocations(lost.save()).Repeated, "1 more session", "trust policy", "shorter maximum session")
 	w.must(st.WhoAmI(w.node, kept))
 	if _, err := w.node.Do(u, kms.OpAssumeRole, assume); err == nil || st.WhoAmI(w.node, revoked) == nil {
 		t.Errorf("a revocation does not hold; assuming: %v", err)
@@ -325,8 +325,8 @@ func TestKeysComeBackInTheirState(t *testing.T) {
 	w.Advance(8 * day)
 	w.key = lost.key
 	answer := w.repeatRevocations(lost.save())
-	lists(t, answer.Added, w.key+" comes back, Enabled", doomed+" comes back, Disabled",
-		regional+" comes back, Disabled")
+	lists(t, answer.Added, w.key+" is restored, Enabled", doomed+" is restored, Disabled",
+		regional+" is restored, Disabled")
 	if !w.encryptsAs(u) {
 		t.Error("the grant is gone:", answer.Left)
 	}

@@ -249,7 +249,7 @@ func TestAdviceForAVersionThatBothHistoriesMade(t *testing.T) {
 		}
 		var ours, theirs int
 		_, err := fmt.Sscanf(w.merge(previous).Added[0].How,
-			"has another version %d in each history: read the backup's as version %d", &ours, &theirs)
+			"has a different version %d in the backup; read it as version %d", &ours, &theirs)
 		w.must(err)
 		if got := w.valueOf(ours) + w.valueOf(theirs) + w.valueOf(0); got != "oto" {
 			t.Errorf("%+v: read %s", c, got)

@@ -55,7 +55,7 @@ func TestMergeUndoesARestore(t *testing.T) {
 		t.Fatal("merged without a yes")
 	}
 	w.decrypts(kms.CodeInvalidCiphertext, ofRotated)
-	lists(t, w.merge(previous).Left, "alias/taken names another key", "alias/aws/kv names another key")
+	lists(t, w.merge(previous).Left, "alias/taken now points to another key", "alias/aws/kv now points to another key")
 
 	w.decrypts("", ofRotated)
 	w.decrypts(kms.CodeKeyDisabled, ofNew)
@@ -261,7 +261,7 @@ func TestNoOlderValueBecomesCurrent(t *testing.T) {
 		w.do(kms.OpPutSecret, &kms.PutSecretRequest{Name: "kv/a", KeyID: key, Value: []byte(`{"v":"1"}`)})
 	}
 	answer := w.merge(w.rollBack(), first)
-	lists(t, answer.Added, "comes back")
+	lists(t, answer.Added, "is restored")
 	lists(t, answer.Left, "needs key "+second)
 }
 

@@ -90,7 +90,7 @@ func TestRestoreReportsObjectsAndMergeBringsThemBack(t *testing.T) {
 	w.client().WantObject(t, lost, kms.CodeNotFound)
 	lists(t, w.mergeNamed(previous, nil, []string{"db/" + lost}).Added, lost)
 	answer := w.merge(previous)
-	lists(t, answer.Added, clashing+" comes back")
+	lists(t, answer.Added, clashing+" is restored")
 	lists(t, answer.Repeated, revived+" was destroyed there", hidden+` is named "hidden" there`)
 	w.client().WantObject(t, revived, kms.CodeNotFound)
 	for name, id := range map[string]string{"a": clashing, "hidden": hidden, "lost": lost} {
@@ -214,7 +214,7 @@ func TestRejoinKeepsTheNamesThatItCannotPass(t *testing.T) {
 	lost.renameObject(b, "old")
 	lost.renameObject(c, "b")
 	done := w.repeatRevocations(lost.save())
-	lists(t, done.Added, theirs+" comes back without its name")
+	lists(t, done.Added, theirs+" is restored without its name")
 	lists(t, done.Open, id+" replacement is", theirs+` it is named "a" there`)
 	w.client().WantLocated(t, "a", ours)
 	w.client().WantLocated(t, "b", c)

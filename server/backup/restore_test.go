@@ -65,7 +65,7 @@ func TestRestoreNamesRightsThroughAliasesAndTags(t *testing.T) {
 	w.do(kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: w.key, TagKeys: []string{"team"}})
 	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
 	w.must(err)
-	lists(t, answer.Revived, "alias/deleted names key "+w.key, "alias/moved names key "+w.key,
+	lists(t, answer.Revived, "alias/deleted points to key "+w.key, "alias/moved points to key "+w.key,
 		"has the tags from the backup")
 	if answer.Restored {
 		t.Error("restored without a yes")
@@ -197,7 +197,7 @@ func TestRestoreShowsTheAliasesOfKeys(t *testing.T) {
 	alias(made, "a", "b", "c", "d")
 	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
 	w.must(err)
-	lists(t, answer.Revived, "key "+w.key+" is enabled again (alias/then)", "alias/then names key")
+	lists(t, answer.Revived, "key "+w.key+" is enabled again (alias/then)", "alias/then points to key")
 	lists(t, answer.Lost, "key "+made+" is not in the backup (alias/a, alias/b, alias/c and more)",
 		"alias/a is", "alias/b is", "alias/c is", "alias/d is")
 }

@@ -349,7 +349,9 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	s.lastVerified = own
 	s.setNewest(own, bytes)
 	s.OnEvent(EventSaved, own.String())
-	s.Logger.InfoContext(ctx, "a backup was made and verified", "file", own.String(), "bytes", bytes, "keys", written.Keys, "index", written.Index, "took", time.Since(began).Round(time.Millisecond))
+	s.Logger.InfoContext(ctx, "a backup was created and verified",
+		"file", own.String(), "bytes", bytes, "keys", written.Keys, "index", written.Index, "took",
+		time.Since(began).Round(time.Millisecond))
 	return nil
 }
 

@@ -68,7 +68,7 @@ func TestEmptyAndRunningClustersJudgeABackupAlike(t *testing.T) {
 		"cut short":              {whole[:last], proof, share, "", "backup is incomplete"},
 		"another state":          {earlier, proof, share, "", "does not match its manifest"},
 		"no manifest":            {whole, proof[1:], share, "", "manifest cannot be read"},
-		"another MAC":            {whole, flip(proof, len(proof)-1), share, "", "not made by a node"},
+		"another MAC":            {whole, flip(proof, len(proof)-1), share, "", "not created by the cluster"},
 		"another share":          {whole, proof, other.KeyShare(), "", "cluster"},
 		"another share, damaged": {flip(whole, last), proof, other.KeyShare(), "", "backup is incomplete"},
 		"another cluster":        {whole, proof, share, "0123", "from another cluster"},

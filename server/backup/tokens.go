@@ -46,15 +46,15 @@ func revivesOnlyTokens(a *ceremony.RestoreSnapshotAnswer) bool {
 // tokenNotes covers the tokens that compareTokens cannot list.
 func (s *stagedBackup) tokenNotes() []string {
 	if !s.keepTokens {
-		return []string{"All sessions and tokens from logins end. Restart the Vault clients that log in."}
+		return []string{"All login sessions and tokens are revoked. Restart the Vault clients that log in."}
 	}
 	notes := []string{"The backup's renewable Vault tokens stay valid until their expiry in the backup. Restart " +
 		"Vault clients that logged in or renewed after the backup, or that use a child token, token_uses or a role " +
 		"without token_ttl."}
 	if s.uncheckedTokens {
-		notes = append(notes, "Empty nodes cannot know which tokens were revoked after the backup, so those tokens "+
-			"are valid again. To end all tokens, restore with --end-tokens. To end one role's tokens after the "+
-			"restore, run 'lockstep role revoke-sessions'.")
+		notes = append(notes, "Empty nodes have no record of tokens that were revoked after the backup, so those "+
+			"tokens are valid again. To revoke all tokens, restore with --end-tokens. To revoke one role's tokens "+
+			"after the restore, run 'lockstep role revoke-sessions'.")
 	}
 	return notes
 }

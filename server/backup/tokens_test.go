@@ -112,7 +112,7 @@ func TestTokensThatEndedBeforeTheBackupStayEnded(t *testing.T) {
 		w.addAppRole()
 		ended := w.logsIn("kept", "")
 		a := w.restoreWith(w.save(), restoreOptions{EndTokens: level == 5}, true)
-		if lists(t, a.Lost, "(1): restart"); !strings.Contains(fmt.Sprint(a.Notes), "All sessions") {
+		if lists(t, a.Lost, "(1): restart"); !strings.Contains(fmt.Sprint(a.Notes), "All login sessions") {
 			t.Error(a.Notes)
 		}
 		kept := w.logsIn("kept", "")

@@ -191,7 +191,8 @@ func initialServers(list []Peer, name string, own statusAnswer, peers map[string
 	case len(servers) == 0:
 		return nil, rpc.Errorf(rpc.KindRefused, "all expected nodes are replicas, and a cluster needs a voter")
 	case !first:
-		return nil, rpc.Errorf(rpc.KindNoQuorum, "waiting for the voter whose name sorts first to form the cluster")
+		return nil, rpc.Errorf(rpc.KindNoQuorum,
+			"waiting for the first voter in alphabetical order to form the cluster")
 	}
 	return servers, nil
 }

@@ -163,7 +163,7 @@ func (n *Node) quarantineOutdated(latest uint64, from string) {
 	n.raft.Withdraw()
 	why := "this node's data directory is from before " + describeEpochStart(latest)
 	if from != "" {
-		why += ", as node " + from + " says"
+		why += ", according to node " + from
 	}
 	why += ", and the cluster continues without it (if the node has a newer data directory, start it with that " +
 		"directory)"

@@ -105,7 +105,7 @@ func (n *Node) statusReason(s Status) string {
 	case s.LeaderName == "":
 		return "no leader is known"
 	case s.ClockOffset.Abs() > clockTolerance:
-		return "this node's clock is " + s.ClockOffset.Round(time.Second).String() + " off the other nodes' clocks"
+		return "this node's clock differs from the other nodes' clocks by " + s.ClockOffset.Round(time.Second).String()
 	}
 	return ""
 }

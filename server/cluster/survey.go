@@ -157,8 +157,8 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 		quiet := !slices.ContainsFunc(all, func(r surveyReport) bool { return r.Replaying })
 		for _, r := range all {
 			if r.rejection != "" {
-				return all, rpc.Errorf(rpc.KindRefused, "node %s is running, and rejects node %s (%s); see "+
-					"'lockstep status' on node %[1]s. To take over anyway, stop that node and keep its data directory",
+				return all, rpc.Errorf(rpc.KindRefused, "node %s is running, and rejects node %s (%s); see 'lockstep "+
+					"status' on node %[1]s. To fail over anyway, stop node %[1]s and keep its data directory",
 					r.Name, n.name, r.rejection)
 			}
 			if n.isQuiet(r.Silence) {

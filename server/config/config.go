@@ -36,7 +36,7 @@ type Node struct {
 	Console            bool     `yaml:"console" help:"serve the web console at /ui/"`
 	LeanHTTP           bool     `yaml:"lean_http" help:"use a faster HTTP parser than Go's for simple requests"`
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"proxy IPs or CIDRs trusted for X-Forwarded-For"`
-	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
+	IssuerHosts        []string `yaml:"issuer_hosts" help:"if set, the only hosts and CIDRs allowed for OIDC issuers"`
 
 	KeyStoreHosts  []string `yaml:"key_store_hosts" help:"allowed HOST[:PORT]s and CIDRs of external key stores"`
 	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"CA file (PEM) for key stores; replaces system CAs"`
@@ -110,7 +110,7 @@ func (p *Peer) UnmarshalText(text []byte) error {
 // Audit says where audit records go.
 type Audit struct {
 	File  string   `yaml:"file" help:"file for the audit records (mode 0600), outside the data directory"`
-	Sinks []string `yaml:"sinks" help:"further sinks of the same records: file:/path, syslog+tcp://host:port, syslog+tls://host:port?ca_file=&cert_file=&key_file=, syslog+udp://host:port, stdout:"`
+	Sinks []string `yaml:"sinks" help:"additional audit destinations, such as file:/path or syslog+tls://host:port"`
 
 	Durability string `yaml:"durability" help:"'write' to survive a process crash, 'fsync' to survive power loss"`
 

@@ -89,7 +89,8 @@ func (c *Node) Validate() error {
 	case size < kms.DefaultMaxSecretValue || size > kms.MaxSecretValue:
 		bad("limits: max_secret_value_bytes must be from %d to %d", kms.DefaultMaxSecretValue, kms.MaxSecretValue)
 	case size > kms.DefaultMaxSecretValue && c.Limits.MaxBodyBytes < 2*int64(size): // The REST API takes base64.
-		bad("limits: a request must have room for max_secret_value_bytes, so set max_body_bytes to %d or more", 2*size)
+		bad("limits: max_secret_value_bytes needs a larger request size: set max_body_bytes to %d or more",
+			2*size)
 	}
 	if c.Limits.MaxPlaintextBytes < 4096 || c.Limits.MaxPlaintextBytes > 64<<10 {
 		bad("limits: max_plaintext_bytes must be from 4096 to 65536")

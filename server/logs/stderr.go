@@ -19,7 +19,7 @@ func Open(c Config, node string, given *slog.Logger) *Logs {
 	notices := slog.New(New(c, node, nil, &line).handler).With("component", "node")
 	out := nonblock.New(os.Stderr, func(lost uint64) []byte {
 		line.Reset()
-		notices.Warn("lines of this log were lost: standard error was not read", "lines", lost)
+		notices.Warn("log lines were lost because standard error was blocked", "lines", lost)
 		return line.Bytes()
 	})
 	l := New(c, node, nil, out)

@@ -36,8 +36,8 @@ var siteMetrics = []metricDef{
 			"that returned after a failover or recovery.",
 		number(func(s *State) int { return s.OpenItems })),
 	gauge("uncompared_states",
-		"Number of merges of a rejoining node's data in the last 30 days that may have omitted changes. Tracking "+
-			"omitted changes requires storage format level 5.",
+		"Number of possibly incomplete merges in the last 30 days. Below storage format level 5, the cluster cannot "+
+			"record which changes a rejoin skipped.",
 		number(func(s *State) int { return s.Uncompared })),
 	siteGauge("members", "Members at a site", func(s kms.Site) int { return len(s.Nodes) }),
 	siteGauge("members_healthy", "Healthy members at a site", func(s kms.Site) int { return s.Up }),
@@ -60,8 +60,7 @@ var siteMetrics = []metricDef{
 		"Number of nodes that were excluded from the cluster by a failover and have not rejoined",
 		func(s kms.Site) int { return len(s.LeftBehind) }),
 	siteGauge("unmerged_nodes",
-		"Number of nodes excluded by a failover whose data an operator has not yet merged into the "+
-			"cluster or abandoned",
+		"Number of nodes that have unmerged data from before a failover",
 		func(s kms.Site) int { return len(s.Unmerged) }),
 	siteGauge("unfenced_nodes",
 		"Number of nodes that were excluded from the cluster by a failover and may not have learned of "+

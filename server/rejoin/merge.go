@@ -52,8 +52,9 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 			o = outcome{stays: true, problem: "needs its own set of key shares, because one site was rekeyed: run " +
 				"this again with those shares"}
 		case furthest < i:
-			o.problem = fmt.Sprintf("has no more than %s has in its log, but may also hold that node's unmerged "+
-				"data. Merge that data and run this again, or add --give-up %s", r.states[furthest].node, s.node)
+			o.problem = fmt.Sprintf("has no changes beyond those in the log of %s, but may also hold that node's "+
+				"unmerged data. Merge that data and run this again, or add --give-up "+
+				"%s", r.states[furthest].node, s.node)
 		default:
 			var err error
 			if o.problem, err = r.mergeState(ctx, a, s, commit); err != nil {

@@ -112,7 +112,7 @@ func describeAliasRevival(was, now *kms.Alias) string {
 	if now != nil && now.KeyID == was.KeyID {
 		return ""
 	}
-	return "names key " + was.KeyID + " again"
+	return "points to key " + was.KeyID + " again"
 }
 
 func describeSettingRevival(was, now *kms.Setting) string {
@@ -213,7 +213,7 @@ func describeKeyRevival(was, now *kms.Key) string {
 	// A policy may allow access based on a tag that was removed, or deny it based on a tag that was added.
 	note(!maps.Equal(was.Tags, now.Tags), "has the tags from the backup")
 	note(slices.ContainsFunc(was.AllMaterials(), func(m kms.Material) bool { return !m.Missing && !now.Holds(m.ID) }),
-		"has material again that the cluster no longer has")
+		"regains key material that the cluster no longer has")
 	return strings.Join(all, " and ")
 }
 
@@ -228,7 +228,7 @@ func describeSecretRevival(was, now *kms.Secret) string {
 		later := now.Version(v.Version)
 		return !v.Destroyed && (later == nil || later.Destroyed || later.Deleted != 0 && v.Deleted == 0)
 	}) {
-		all = append(all, "has versions again that were deleted or destroyed")
+		all = append(all, "regains versions that were deleted or destroyed")
 	}
 	if len(was.Versions) > 0 && len(now.Versions) > 0 {
 		old, current := was.Versions[len(was.Versions)-1], now.Versions[len(now.Versions)-1]

@@ -239,7 +239,8 @@ func (r *Request) authenticate() error {
 	}
 	if s := p.Session; s != nil {
 		if s.Counted && (d == nil || !d.CountedUse()) && !r.handler.countsUse {
-			return auth.Rejected(s.AccessKeyID, "A limited-use token works only with an API that counts token uses.")
+			return auth.Rejected(s.AccessKeyID,
+				"This API does not accept limited-use tokens, because it does not count token uses.")
 		}
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {
 			// The session seems to have been issued in the future. It is rejected only if this node's clock and the

@@ -321,9 +321,8 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	}
 	if leaseEnd := r.ValidUntil(); leaseEnd != 0 {
 		if end = min(end, leaseEnd); end <= now {
-			return nil, kms.Errorf(kms.CodeNoLease, "Cannot issue a session, because a disconnected node's lease "+
-				"(its time-limited permission to serve requests) has expired. Sessions from that node are valid only "+
-				"during the lease.").
+			return nil, kms.Errorf(kms.CodeNoLease, "Cannot issue a session, because the lease of a disconnected "+
+				"node has expired. Sessions from such a node are valid only until its lease expires.").
 				RetryIn(time.Second)
 		}
 		if r.View.Taken(level.Sites) {

@@ -124,7 +124,7 @@ func followMinVersions(r *gate.Request, k *catalog.Key, changed *kms.Key, v *kms
 	}
 	if !k.Moved() || k.Newest().Vault == nil || k.Transit != nil && k.Transit.OwnMinimums {
 		return kms.Errorf(kms.CodeInvalidState, "The key cannot be updated from Vault. Either it was not migrated "+
-			"from Vault, or it has since been rotated or had its minimum versions set in Lockstep.")
+			"from Vault, or it was later changed in Lockstep by a rotation or a new minimum version.")
 	}
 	changed.MinDecryption = max(k.MinDecryption, v.MinDecryptionVersion)
 	changed.MinEncryption = max(k.MinEncryption, v.MinEncryptionVersion)
@@ -172,7 +172,8 @@ func addVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.M
 		return kms.Errorf(kms.CodeValidation,
 			"A key of spec %s does not support this cipher or key derivation.", k.Spec)
 	case len(k.Materials) > 0 && !k.Moved():
-		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has material that was not migrated from Vault.")
+		return kms.Errorf(kms.CodeIncorrectKeyMaterial,
+			"The key has material that did not come from Vault, so a migration cannot update it.")
 	case has && k.Materials[at].ID != m.ID:
 		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has different material for version %d. The key was "+
 			"rotated in Lockstep or migrated from a different Vault key.", m.Version)

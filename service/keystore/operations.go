@@ -125,7 +125,7 @@ func (c *Client) Decrypt(call Call, aad []byte, outer material.OuterLayer, open 
 	q := request{Call: call, Algorithm: algorithm, AAD: aad, outerLayer: outerLayer(outer)}
 	return c.do(opDecrypt, q, &a, func() *Error {
 		if len(a.Plaintext) != len(outer.Ciphertext) || !open(a.Plaintext) {
-			return invalid("it decrypted the ciphertext to bytes that this key never encrypted")
+			return invalid("the decrypted bytes are not data that this key encrypted")
 		}
 		return nil
 	})

@@ -69,9 +69,9 @@ func policyField[T any](f field, kind policy.Kind, get func(*T) map[string]strin
 // narrow returns the document that is to replace ours, if theirs has a revocation that is to be repeated.
 func (d *difference) narrow(kind policy.Kind, ours, theirs, inlineName string) (string, bool) {
 	narrowed, revokes := narrow(kind, ours, theirs)
-	there := "has the " + d.label() + " that takes access away there"
+	there := "is more restricted there by the " + d.label()
 	if theirs == "" {
-		there = "has the " + d.label() + " that does not exist there"
+		there = "has the " + d.label() + ", which does not exist there"
 	}
 	undo := "put " + oneLine(ours)
 	managed, _ := d.ours.(*kms.ManagedPolicy)

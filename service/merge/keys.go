@@ -212,7 +212,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	}
 	p.keys = append(p.keys, k)
 	p.added = slices.Insert(p.added, listed,
-		ceremony.Difference{What: "key", Name: m.keyARN(k), How: "comes back, " + string(k.State)})
+		ceremony.Difference{What: "key", Name: m.keyARN(k), How: "is restored, " + string(k.State)})
 	if err := m.restoreKeyStore(r, p, k); err != nil {
 		return err
 	}

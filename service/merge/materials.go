@@ -226,7 +226,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 				theirs.Version)
 		case ours != nil:
 			ours.Missing, ours.Expires, o.records[ours.ID] = false, theirs.Expires, record
-			p.noteAdded("key", arn, "gets its deleted version %d back", theirs.Version)
+			p.noteAdded("key", arn, "regains its deleted version %d", theirs.Version)
 		case k.Spec != kms.SymmetricDefault && k.ImportsRotations():
 			p.noteStranded("key", arn, "has other imported material in the backup: import that material into a new key")
 		default:

@@ -76,10 +76,10 @@ func (m *merger) planMount(r *gate.Request, mount kms.Mount, named bool) (*plan,
 		doubt += "; it was KV version 1, and stays version 2 for the secrets that it has now"
 	}
 	if mount.MaxVersions != limit || mount.DropOldest != dropOldest {
-		p.noteAdded("mount", mount.Path, "of account %s comes back, but with max_versions %d and drop_oldest %t%s",
+		p.noteAdded("mount", mount.Path, "of account %s is restored, but with max_versions %d and drop_oldest %t%s",
 			mount.Account, mount.MaxVersions, mount.DropOldest, doubt)
 	} else {
-		p.noteAdded("mount", mount.Path, "of account %s comes back%s", mount.Account, doubt)
+		p.noteAdded("mount", mount.Path, "of account %s is restored%s", mount.Account, doubt)
 	}
 	return p, p.Put(r, ref, &mount, ids.MountsOf(mount.Account))
 }

@@ -84,7 +84,7 @@ const (
 )
 
 // tooManyDeletions explains why the cluster cannot tell a loss from a recent deletion.
-const tooManyDeletions = "there were more deletions than the cluster remembers"
+const tooManyDeletions = "there were more deletions than the cluster can track"
 
 // deletionsKnownSince returns a time in ms. The cluster knows of every deletion since then, for records of the given
 // kind.
@@ -119,10 +119,10 @@ func (m *merger) whyKeyDestroyed(now *catalog.View, k *kms.Key) string {
 // alias, because Vault's clients reach a key only by its name.
 func (p *plan) noteAliasClash(alias string, k *kms.Key) {
 	if k.Managed != "" {
-		p.noteSkipped("alias", alias, "names another key now; its former key %s still decrypts", k.ID)
+		p.noteSkipped("alias", alias, "now points to another key; its former key %s still decrypts", k.ID)
 		return
 	}
-	p.noteSkipped("alias", alias, "names another key now, so it cannot decrypt the ciphertexts of its former key "+
+	p.noteSkipped("alias", alias, "now points to another key, so it cannot decrypt the ciphertexts of its former key "+
 		"%[1]s. Specify the former key by its ID, or give it a new alias: 'lockstep alias create %[2]s-merged %[1]s'",
 		k.ID, alias)
 }

@@ -43,7 +43,7 @@ func (m *merger) planObject(r *gate.Request, ref fsm.Ref, arn string) (*plan, er
 			p.noteStranded(whatObject, arn, "has another value here, which was imported with the same ID %q",
 				o.ImportedID)
 		} else if ours.Destroyed != 0 && o.Destroyed == 0 {
-			p.noteSkipped(whatObject, arn, "is destroyed here: 'lockstep kmip restore %s' brings it back", o.ID)
+			p.noteSkipped(whatObject, arn, "is destroyed here: 'lockstep kmip restore %s' restores it", o.ID)
 		}
 		return p, nil
 	}
@@ -52,16 +52,17 @@ func (m *merger) planObject(r *gate.Request, ref fsm.Ref, arn string) (*plan, er
 	}
 	switch err := r.View.CheckObjectName(o); {
 	case kms.CodeOf(err) == kms.CodeAlreadyExists:
-		p.noteAdded(whatObject, arn, "comes back without its name %q, which another object has: see "+
-			"'lockstep kmip rename'", o.Attributes.Name)
+		p.noteAdded(whatObject, arn,
+			"is restored without its name %q, which another object uses: see 'lockstep kmip rename'", o.Attributes.Name)
 		o.Attributes.Name = ""
 	case err != nil:
 		return m.skipUnreadable(p, whatObject, arn, err)
 	case o.Destroyed != 0:
 		o.Destroyed = r.LogNow() // The cluster has seen nothing of the waiting period.
-		p.noteAdded(whatObject, arn, "comes back as destroyed, which 'lockstep kmip restore %s' undoes", o.ID)
+		p.noteAdded(whatObject, arn, "is recovered in the destroyed state; to use it, run 'lockstep kmip restore %s'",
+			o.ID)
 	default:
-		p.noteAdded(whatObject, arn, "comes back")
+		p.noteAdded(whatObject, arn, "is restored")
 	}
 	return p, p.Put(r, ref, o)
 }

@@ -174,7 +174,7 @@ func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 		return p, nil
 	}
 	refs := []fsm.Ref{ids.Account(account), ids.Identity(account, account)}
-	p.noteAdded("account", account, "comes back with its root user, but without users, roles and policies")
+	p.noteAdded("account", account, "is restored with its root user, but without users, roles and policies")
 	forEachRecord(m.backup, fsm.KindCredential, nil, func(c *kms.Credential) {
 		secret.Wipe(c.Secret)
 		if c.Account == account && c.Identity == account && !c.Disabled && !m.recording {

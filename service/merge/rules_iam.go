@@ -38,7 +38,8 @@ var accountRule = rule{
 		{of: "Disabled", noun: "disabled", decide: on(func(d *difference, ours, _ *kms.Account) {
 			if d.irrelevant = ours.Disabled; !ours.Disabled {
 				d.text = "was disabled there"
-				d.advice = "That cannot be undone, so it is left to you: 'lockstep account disable " + ours.ID + "'"
+				d.advice = "That cannot be undone, so it was not applied. To apply it, run 'lockstep account disable " +
+					ours.ID + "'"
 				d.missing(d.text + ". " + d.advice)
 			}
 		})},
@@ -195,8 +196,8 @@ func decideBoundary(d *difference, ours, theirs *kms.Identity) {
 
 func decideMaxSession(d *difference, ours, theirs *kms.Identity) {
 	if ask(d); theirs.MaxSession < ours.MaxSession {
-		d.revoke("has shorter sessions there", "gets them here",
-			fmt.Sprintf("set its longest session to %d seconds", ours.MaxSession))
+		d.revoke("has a shorter maximum session duration there", "gets it here",
+			fmt.Sprintf("set its maximum session duration to %d seconds", ours.MaxSession))
 	}
 }
 
@@ -251,7 +252,7 @@ func decideCertificate(d *difference, ours, theirs *kms.Identity) {
 			here += ", WITHOUT GETTING THE RENEWED ONE"
 		}
 		d.revoke(fmt.Sprintf("had its certificate %.12s revoked there", d.key), here,
-			"'lockstep kmip client renew "+ours.Name+" --out DIR' makes another")
+			"'lockstep kmip client renew "+ours.Name+" --out DIR' issues a new one")
 		renewed := func(c kms.PinnedCertificate) bool { return c.Added > d.parting.at }
 		if d.edits && len(theirs.KMIP.Certificates) == 0 && slices.IndexFunc(ours.KMIP.Certificates, renewed) == 0 {
 			d.p.remind(d.subject, "had all its KMIP certificates revoked there, but has a new one here. To revoke "+

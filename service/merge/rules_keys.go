@@ -133,7 +133,7 @@ func decideKeyState(d *difference, ours, theirs *kms.Key) {
 		}
 	case why == "" || ours.Managed != "" || ours.State != kms.StateEnabled:
 	case unimported && slices.ContainsFunc(ours.Materials, renewed):
-		d.missing("lost its imported material there, perhaps by its expiry, and was imported again here")
+		d.missing("lost its imported material there, perhaps because it expired, and was imported again here")
 	case d.repeat(d.aliasesOf(ours)+why, "is disabled here", "'lockstep key enable "+ours.ID+"'"):
 		ours.State = kms.StateDisabled
 	}

@@ -111,7 +111,7 @@ func decideObjectName(d *difference, ours, theirs *kms.Object) {
 		}
 	}()
 	if blocker := d.linkByName(&group); blocker != "" {
-		d.missing(d.compared() + "; the object " + blocker + " is in the way: see 'lockstep kmip rename'")
+		d.missing(d.compared() + "; the object " + blocker + " conflicts with it: see 'lockstep kmip rename'")
 		return
 	}
 	if d.followName() {
@@ -170,7 +170,7 @@ func (c *comparison) followName() bool {
 	switch {
 	case ours == nil:
 		c.ours = theirs
-		c.p.noteAdded(c.what, c.name, "comes back")
+		c.p.noteAdded(c.what, c.name, "is restored")
 	case theirs == nil || theirs.Destroyed != 0:
 		if !c.repeat("was destroyed there", "is hidden here", "'lockstep kmip restore "+ours.ID+"'") {
 			return false
@@ -181,7 +181,7 @@ func (c *comparison) followName() bool {
 		ours.Attributes.Name = theirs.Attributes.Name
 		c.p.noteAdded(c.what, c.name, "gets the name %q", ours.Attributes.Name)
 	default:
-		undo := fmt.Sprintf("'lockstep kmip rename' gives back the name %q", ours.Attributes.Name)
+		undo := fmt.Sprintf("'lockstep kmip rename' restores the name %q", ours.Attributes.Name)
 		if ours.Destroyed != 0 {
 			undo = "destroy it with its client"
 		}

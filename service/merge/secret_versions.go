@@ -53,7 +53,7 @@ func (s *secretMerge) addVersions() error {
 		case number == v.Version:
 			s.p.noteAdded("secret", s.arn, "gets version %d", number)
 		default:
-			s.p.noteAdded("secret", s.arn, "has another version %d in each history: read the backup's as version %d",
+			s.p.noteAdded("secret", s.arn, "has a different version %d in the backup; read it as version %d",
 				v.Version, number)
 		}
 	}
@@ -147,7 +147,7 @@ func (s *secretMerge) chooseNumber(v kms.SecretVersion, follows bool) (int, erro
 	case !named && unlisted:
 		s.p.noteStranded("secret", s.arn, "has a version %d that may have been destroyed; %s", v.Version, advice)
 	case !s.hasRoom(1), !follows && !s.hasRoom(2):
-		s.p.noteStranded("secret", s.arn, "has a version %d that is beyond the limit of versions", v.Version)
+		s.p.noteStranded("secret", s.arn, "has a version %d that exceeds the version limit", v.Version)
 	case same != nil && s.ours.Version(same.Version).Destroyed:
 		return same.Version, nil
 	case same != nil: // The backup has this value twice.
@@ -312,7 +312,7 @@ func (s *secretMerge) makeCurrent(in *catalog.View, v kms.SecretVersion, note st
 	why := ""
 	switch {
 	case !s.hasRoom(1):
-		why = "is beyond the limit of versions"
+		why = "exceeds the version limit"
 	case v.Destroyed:
 		s.list(v, number)
 		return nil

@@ -32,6 +32,6 @@ func (m *merger) restoreKeyStore(r *gate.Request, p *plan, k *kms.Key) error {
 			s.Name = s.ID
 		}
 	}
-	p.noteAdded("key store", s.ID, "comes back, disconnected")
+	p.noteAdded("key store", s.ID, "is restored, disconnected")
 	return p.Put(r, ref, s, all)
 }

@@ -36,9 +36,9 @@ func hideUndoValues(r *gate.Request, c *gate.Change, m *kms.Mount, since int64) 
 		return err
 	}
 	return &gate.NeedsCreate{
-		Refusal: kms.Errorf(kms.CodeUnavailable, "The KV version 1 mount %s/ cannot be changed yet. Lockstep is "+
-			"still hiding the mount's overwritten and deleted values, which the change would otherwise make "+
-			"readable. Try again.", m.Path),
+		Refusal: kms.Errorf(kms.CodeUnavailable, "The KV version 1 mount %s/ cannot be changed yet, because the "+
+			"change would expose overwritten and deleted values. Lockstep is hiding those values first. Try "+
+			"again.", m.Path),
 		Make: func(ctx context.Context) error { return hideInBatches(ctx, r, m, all, since) },
 	}
 }

@@ -94,7 +94,8 @@ func dateOf(o *kms.Object, name string) (_ int64, ok bool) {
 }
 
 func errNoInstance() error {
-	return kms.Errorf(kms.CodeValidation, "The object has no such attribute to modify. Add the attribute instead.")
+	return kms.Errorf(kms.CodeValidation,
+		"The attribute cannot be modified, because the object does not have it. Add the attribute instead.")
 }
 
 func errHasInstance() error {

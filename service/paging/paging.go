@@ -92,5 +92,6 @@ func parseMarker(r *gate.Request, marker string) (string, error) {
 
 // ErrMarker returns the error for a marker that this listing did not issue.
 func ErrMarker() error {
-	return kms.Errorf(kms.CodeInvalidMarker, "The marker is invalid: it must be the next_marker of the same listing.")
+	return kms.Errorf(kms.CodeInvalidMarker,
+		"The marker is invalid. Use the next_marker value from the previous page of the same listing.")
 }

@@ -61,7 +61,7 @@ func (v *review) warnOfSecret(t *target) {
 	} else if _, empty := v.secretNames(v.secretTarget(t.name+"/", true), 0); empty {
 		v.warn("There is no secret %s.", name)
 	} else {
-		v.warn("There is no secret %s. For the folder, write %[1]s/.", name)
+		v.warn("There is no secret %s. For the folder, specify %[1]s/.", name)
 	}
 }
 

@@ -60,8 +60,8 @@ func AllowDestroyingIn(r *gate.Request, mount string) error {
 		err := r.Allow(q, gate.Facts{Region: region})
 		if kms.CodeOf(err) == kms.CodeAccessDenied {
 			return kms.Errorf(kms.CodeAccessDenied, "%s* because the new setting allows writes to destroy more old "+
-				"versions. Such a change requires that permission for every secret name in the mount. Set "+
-				"max_versions on individual secrets instead.",
+				"versions. You need this permission for every secret name in the mount. Set max_versions on "+
+				"individual secrets instead.",
 				kms.AsError(err).Message)
 		}
 		if err != nil {

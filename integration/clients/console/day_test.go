@@ -263,7 +263,7 @@ func checkBackups(w *walk) {
 func followRekey(w *walk) {
 	w.click("Cluster")
 	w.click("Key shares")
-	w.page("shares", "Any 3 of 5", "No rekey is under way")
+	w.page("shares", "Any 3 of 5", "No rekey is in progress")
 	step := func(script string) string {
 		out := w.c.Script(w.T, script)
 		w.do(chromedp.Reload())
@@ -274,12 +274,12 @@ func followRekey(w *walk) {
 	w.page("rekey-collecting", "to start a rekey", "1 of 3")
 	step("lockstep operator rekey cancel; " + withShares(start, w.c.Shares[:3]))
 	step(w.advice()[1])
-	w.sees("No rekey is under way")
+	w.sees("No rekey is in progress")
 
 	var made struct{ Shares []string }
 	w.must(json.Unmarshal([]byte(step(withShares(start+" -o json", w.c.Shares[:3]))), &made))
 	step(withShares(w.advice()[0], made.Shares[:2]))
-	w.page("rekey", "A rekey is under way", "2 of 5", "Not proven")
+	w.page("rekey", "A rekey is in progress", "2 of 5", "Not proven")
 	step(withShares(w.advice()[0], made.Shares[2:]))
 	w.sees("Every holder has their new share")
 	step(withShares(w.advice()[0], made.Shares[:3]))

@@ -371,8 +371,7 @@ func UnlockAndAuthenticate(c seal.Config, proof []byte, shares []string, allowUn
 	manifest, mac := proof[:len(proof)-sha256.Size], proof[len(proof)-sha256.Size:]
 	want, err := b.BackupMAC(c, manifest)
 	if err == nil && !hmac.Equal(want[:], mac) {
-		err = fmt.Errorf("%w: its manifest was not made by a node of the cluster that the backup "+
-			"claims to be from", ErrFile)
+		err = fmt.Errorf("%w: its manifest was not created by the cluster that the backup names", ErrFile)
 	}
 	if err != nil {
 		b.Wipe()

@@ -42,7 +42,8 @@ func pathStyle(env awsenv.Env) (bool, error) {
 var remedies = map[string]string{
 	"PathStyleDomainForbidden":   "set " + pathStyleVariable + "=false", // Tencent COS
 	"SecondLevelDomainForbidden": "set " + pathStyleVariable + "=false", // Alibaba OSS
-	"ExpiredToken":               "use AWS_WEB_IDENTITY_TOKEN_FILE or a credential_process, which are renewed",
+	"ExpiredToken": "use AWS_WEB_IDENTITY_TOKEN_FILE or a credential_process, so that the credentials " +
+		"are renewed automatically",
 }
 
 // signer leaves Accept-Encoding out of the signature, as the AWS CLI does. Google's front end and some proxies rewrite

@@ -41,7 +41,7 @@ func memberNote(n Node) string {
 	case n.Demoted:
 		return fmt.Sprintf("the demotion of %s is not restored: 'lockstep operator demote %[1]s'", n.Name)
 	case n.Vote == VoteGiven && n.Site != "":
-		return fmt.Sprintf("site %s had the votes, which now follow the nodes' configuration", n.Site)
+		return fmt.Sprintf("site %s was the voting site; the nodes' configuration now determines the voters", n.Site)
 	}
 	return ""
 }
@@ -60,5 +60,5 @@ func boundNote(v *fsm.View, site string, body []byte) string {
 		return fmt.Sprintf("the revocation bound of site %s is not restored: 'lockstep operator site bound %[1]s %v'",
 			site, bound)
 	}
-	return fmt.Sprintf("site %s gets its revocation bound of %v back", site, bound)
+	return fmt.Sprintf("the revocation bound of site %s is restored to %v", site, bound)
 }

@@ -11,10 +11,10 @@ import (
 func TestRestoreNotes(t *testing.T) {
 	v := fsm.New(fsm.Options{}).View()
 	for want, n := range map[string]Node{
-		"":                     {Former: []Former{{Settled: 1}}},
-		"x was not merged":     {Removed: true, Former: []Former{{}}},
-		"removed node x":       {Removed: true, Former: []Former{{}}},
-		"site b had the votes": {Site: "b", Vote: VoteGiven},
+		"":                           {Former: []Former{{Settled: 1}}},
+		"x was not merged":           {Removed: true, Former: []Former{{}}},
+		"removed node x":             {Removed: true, Former: []Former{{}}},
+		"site b was the voting site": {Site: "b", Vote: VoteGiven},
 	} {
 		n.Schema = 1
 		n.Name = "x"

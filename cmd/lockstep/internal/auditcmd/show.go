@@ -46,7 +46,8 @@ logs.`,
 				return nil
 			}
 			warnSilentNodes(c.Err, most)
-			return fmt.Errorf("there is no record of %s that you have permission to see", kms.Printable(args[0]))
+			return fmt.Errorf("no record of %s was found, or you do not have permission to see it",
+				kms.Printable(args[0]))
 		},
 	}
 	return cli.Calls(cmd, "LookupEvents")

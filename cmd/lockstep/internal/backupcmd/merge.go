@@ -88,7 +88,7 @@ its changes are missing.`,
 	f.StringArrayVar(&r.Secrets, "secret", nil,
 		"merge only the secret with this `NAME` or ARN, or the KMIP object with this ID; repeatable")
 	f.BoolVar(&r.RepeatRevocations, "repeat-revocations", false,
-		"also apply the revocations in FILE; use when FILE is from a node that missed a failover or recovery")
+		"also apply the revocations in FILE; intended for data from a node that missed a failover or recovery")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
 	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
@@ -276,7 +276,7 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer, advice 
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "RESULT", result)
 	if answer.Unreadable > 0 {
-		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable, "record")+" in the backup cannot be opened")
+		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable, "record")+" in the backup cannot be decrypted")
 	}
 	PrintMergeDifferences(w, answer, added)
 	fmt.Fprint(w, advice)

@@ -107,8 +107,8 @@ that this node knew to exist on any member. The cluster may have had later entri
 				cli.Row(w, "LOST", answer.describeLoss())
 				cli.NonZeroPairs(w, "LEFT BEHIND SINCE", answer.LeftBehind)
 				if answer.Recovered {
-					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data "+
-						"directories (move the directories away and keep them)")
+					cli.Row(w, "NEXT", "start and unseal this node. On the others, move the old data directories "+
+						"away and keep them, then start and unseal those nodes")
 					cli.Row(w, "THEN", a.Aim("'lockstep doctor', for directories to merge"))
 					cli.Row(w, "THEN", a.Aim("'lockstep operator snapshot release', for held deletions"))
 					cli.Row(w, "THEN", "restart the Vault clients that log in: their tokens are no longer valid")

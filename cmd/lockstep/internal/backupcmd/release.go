@@ -141,7 +141,7 @@ func printHeldKeys(w io.Writer, answer *ceremony.ReleaseAnswer) {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
 	if answer.Held > 0 || answer.AheadSeconds > 0 {
-		fmt.Fprintf(w, "By the nodes' clocks it is %s.\n", answer.Now.UTC().Format(time.RFC3339))
+		fmt.Fprintf(w, "The current time on the nodes is %s.\n", answer.Now.UTC().Format(time.RFC3339))
 	}
 }
 
@@ -172,7 +172,7 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	case answer.Released:
 		fmt.Fprintln(w, "Rotations and deletions now run on schedule.")
 	case answer.Held == 0:
-		fmt.Fprintln(w, "No deletion is held for this command to release. Nothing was changed.")
+		fmt.Fprintln(w, "This command found no held deletions to release. Nothing was changed.")
 	default:
 		fmt.Fprintln(w, "Nothing was changed.")
 	}

@@ -41,7 +41,8 @@ prints where it saved the previous state. To get a key back without undoing anyt
 merge' instead.
 
 Renewable Vault tokens in the backup are valid after the restore, even if you revoked them after the backup was taken.
-A fresh cluster has no record of those revocations, so it cannot list the tokens that become valid again. Tokens with
+The command can list these tokens only if you restore
+into the original cluster. Tokens with
 a limited number of uses are always invalid after a restore. Use --end-tokens to revoke all tokens.
 
 After a restore, rotations and deletions are paused until you run 'lockstep operator snapshot release'.
@@ -83,7 +84,7 @@ setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 			a.sayWhoIsBehind(meta)
 			err = a.Print(cli.WithAwaited(answer, meta), func(w io.Writer) { printRestoreResult(w, answer, meta) })
 			if err == nil && !answer.Restored && answer.Unreadable > 0 {
-				return fmt.Errorf("%s in the backup cannot be opened: keep the earlier backups, and test them "+
+				return fmt.Errorf("%s in the backup cannot be decrypted: keep the earlier backups, and test them "+
 					"with --drill",
 					text.Count(answer.Unreadable, "record"))
 			}
@@ -109,7 +110,7 @@ func (a commands) sayWhoIsBehind(meta *client.Meta) {
 }
 
 func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, meta *client.Meta) {
-	state := "nothing was changed: the backup is intact and opens with these shares"
+	state := "nothing was changed: the backup is intact, and these shares decrypt it"
 	if answer.Unreadable > 0 {
 		state = "nothing was changed: these shares decrypt only part of the backup"
 	}
@@ -117,12 +118,13 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 		state = "restored, and every node is sealed"
 	}
 	if meta.Awaiting != nil {
-		state = "restored, and the nodes that are in contact are sealed"
+		state = "restored, and the reachable nodes are sealed"
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "KEYS", fmt.Sprint(answer.Keys), "RESULT", state)
 	if answer.Unreadable > 0 {
 		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable,
-			"record")+" that cannot be opened: their contents are unavailable")
+			"record")+" that cannot be decrypted: "+
+			"their contents are unavailable")
 	}
 	for _, note := range answer.Notes {
 		cli.Row(w, "NOTE", cli.Advice(w, note))

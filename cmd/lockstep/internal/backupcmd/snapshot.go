@@ -90,7 +90,7 @@ func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*archive
 
 func (a commands) snapshotSave() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "save FILE", Short: "Save the whole state of the cluster in a file, and verify it", Args: cli.Exactly("FILE"),
+		Use: "save FILE", Short: "Save the cluster's entire state to a file, and verify it", Args: cli.Exactly("FILE"),
 		Long: `Saves every key, policy, identity and setting as of the start of the command, while the cluster keeps serving.
 The file gets its final name only after it has been verified. An existing file is never replaced.
 

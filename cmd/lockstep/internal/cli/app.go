@@ -73,7 +73,7 @@ func (a *App) ClusterFlags(cmd *cobra.Command) *cobra.Command {
 	f := cmd.PersistentFlags()
 	f.StringVar(&a.profile, "profile", "", "profile name or path (LOCKSTEP_PROFILE)")
 	annotateFlag(cmd, "profile", profileAnnotation, nil)
-	f.StringVar(&a.addr, "addr", "", "comma-separated URLs of the nodes (LOCKSTEP_ADDR, default "+defaultAddr+")")
+	f.StringVar(&a.addr, "addr", "", "comma-separated node URLs (LOCKSTEP_ADDR, default "+defaultAddr+")")
 	f.StringVar(&a.account, "account", "",
 		"account to use with a client certificate or login (LOCKSTEP_ACCOUNT, defaults to the operator account)")
 	return cmd

@@ -37,7 +37,7 @@ j                     -                           …:111122223333:user/bob  é
 ID                    OWNER
 kkkkkkkkkkkkkkkkkkkk  …:000000000000:user/ann
 j                     …:111122223333:user/bob
-Not shown: ARN, NOTE. Add '| cat' for all.
+Not shown: ARN, NOTE. Add '| cat' for all columns.
 `, 42: `
 ID     kkkkkkkkkkkkkkkkkkkk
 ARN    arn:aws:kms:us-east-1:000000000000:key/kkkkkkkkkkkkkkkkkkkk

@@ -52,7 +52,7 @@ func fitTable(b *strings.Builder, rows [][]string, spare []string, width int) {
 	}
 	t.write(b, width)
 	if len(leftOut) > 0 && len(rows) > 1 {
-		hang(b, "", "Not shown: "+JoinWords(leftOut)+". Add '| cat' for all.", width)
+		hang(b, "", "Not shown: "+JoinWords(leftOut)+". Add '| cat' for all columns.", width)
 	}
 }
 

@@ -98,7 +98,8 @@ func (a commands) decapsulate() *cobra.Command {
 	var file string
 	var raw bool
 	cmd := &cobra.Command{
-		Use: "decapsulate KEY [CIPHERTEXT]", Short: "Print the shared secret of a ciphertext (ML-KEM)", Args: cli.Between(1, 2, "KEY", "CIPHERTEXT"),
+		Use: "decapsulate KEY [CIPHERTEXT]", Short: "Recover the shared secret from a ciphertext (ML-KEM)",
+		Args:    cli.Between(1, 2, "KEY", "CIPHERTEXT"),
 		Long:    "Reads base64 ciphertext from the argument or standard input and prints the shared secret in base64.\n\n" + cli.KeyHelp,
 		Example: "  lockstep decapsulate alias/kem --in secret.ciphertext",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

@@ -118,7 +118,7 @@ func rawVar(cmd *cobra.Command, p *bool, defaultValue bool, what string) {
 
 func formatFlag(cmd *cobra.Command, p *kms.SignatureFormat) {
 	cli.EnumVar(cmd, p, "signature-format", kms.SignatureFormats,
-		"der (default), or raw: fixed-length ECDSA r and s, as in JSON Web Tokens")
+		"ECDSA signature encoding: der (default) or raw (as in JSON Web Tokens)")
 }
 
 func algorithmFlag[T ~string](cmd *cobra.Command, p *T, words []T) {

@@ -59,7 +59,7 @@ in production. Unlike in production, the API uses plain HTTP on loopback, and th
 file next to the data.
 
 To change the nodes' backup, key_store, limits, log or raft settings, set environment variables such as
-LOCKSTEP_BACKUP_TO.
+LOCKSTEP_LOG_LEVEL.
 
 The Vault API is also served if its ports are free. Use --vault to make the
 command fail if those ports are in use, or --vault=false to disable the Vault
@@ -101,8 +101,8 @@ again with the same folder restarts and unseals that cluster.`,
 	f.StringSliceVar(&o.regions, "regions", []string{"us-east-1"}, "regions to serve; the first is the default")
 	f.BoolVar(&o.vault, "vault", true, "serve the Vault HTTP API on each node's API port plus 200")
 	f.BoolVar(&o.kmip, "kmip", false, "serve KMIP on each node's API port plus 300")
-	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; its peer "+
-		"port is 100 higher")
+	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort,
+		"API port of the first node; its peer port is this port plus 100")
 
 	cmd.AddCommand(unsealCommand(&o),
 		nodesCommand(&o, "kill", "Kill node N (0-based) of the running dev cluster, and keep its data"),

@@ -24,7 +24,7 @@ const sharePrefix = "lockstep1"
 func unsealCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unseal [SHARE...]",
-		Short: "Give the running dev cluster its new key shares after a rekey",
+		Short: "Unseal the running dev cluster with new key shares after a rekey",
 		Long: `Gives the running dev cluster the new key shares that 'lockstep operator rekey'
 created. Provide at least as many shares as unsealing requires. The cluster
 unseals its nodes with these shares and stores them for later starts. Without

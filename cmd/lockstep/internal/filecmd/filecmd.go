@@ -59,7 +59,7 @@ func (a commands) encrypt() *cobra.Command {
 		Long: "Encrypts a file or a stream of any size under a symmetric key.\n\n" + outputHelp + "\n\n" + cli.KeyHelp,
 		Example: `  lockstep file encrypt alias/app --in backup.tar --out backup.tar.age
   pg_dump shop | lockstep file encrypt alias/app --context db=shop > shop.age`}
-	j := a.newJob(cmd, "encryption context as `NAME=VALUE`, repeatable; anyone can read it in the file", "KEY")
+	j := a.newJob(cmd, "encryption context as `NAME=VALUE`, repeatable; stored unencrypted in the file", "KEY")
 	j.encrypts = true
 	armored := cmd.Flags().Bool("armor", false, "write PEM text instead of binary output")
 	j.convert = func(out io.Writer, in io.Reader) error { return encrypt(out, in, &j.key, *armored) }
@@ -86,7 +86,7 @@ decrypt to standard output, the data that precedes the damaged part is still
 written, so check the exit status.`,
 		Example: `  lockstep file decrypt --in backup.tar.age --out backup.tar
   lockstep file decrypt --key alias/app --context db=shop < shop.age | psql shop`}
-	j := a.newJob(cmd, "refuse a file that lacks this `NAME=VALUE` in its encryption context, repeatable")
+	j := a.newJob(cmd, "require this `NAME=VALUE` in the file's encryption context, repeatable")
 	cli.KeyVar(cmd, &j.key.key, "key", "decrypt with this key only")
 	j.convert = func(out io.Writer, in io.Reader) error { return decrypt(out, in, &j.key) }
 	j.onTerminal = func(out output) (output, error) { return &screen{output: out}, nil }
@@ -96,10 +96,8 @@ written, so check the exit status.`,
 
 func (a commands) recipient() *cobra.Command {
 	return &cobra.Command{Use: "recipient KEY", Short: "Print the age recipient for a key",
-		Long: `Prints the age recipient for KEY. The recipient contains only the key's name,
-which the cluster looks up for each file.
-
-` + cli.KeyHelp,
+		Long: "Prints the age recipient for KEY. The recipient contains the key's name instead of a\npublic key, so " +
+			"age contacts the cluster for each file that it encrypts.\n\n" + cli.KeyHelp,
 		Example: `  lockstep file recipient alias/app > recipients.txt
   age -R recipients.txt -o backup.tar.age backup.tar`,
 		Args: cli.Exactly("KEY"),

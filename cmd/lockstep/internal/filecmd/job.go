@@ -124,7 +124,7 @@ func (j *job) printResult() error {
 	return j.app.Print(r, func(w io.Writer) {
 		cli.Pairs(w, "FILE", r.File, "BYTES", r.Bytes, "KEY ARN", r.KeyID)
 		if r.Kept != "" {
-			cli.Row(w, "OLD FILE", r.Kept+" (--overwrite keeps none)")
+			cli.Row(w, "OLD FILE", r.Kept+" (--overwrite keeps no copy)")
 		}
 	})
 }

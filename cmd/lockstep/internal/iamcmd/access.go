@@ -42,8 +42,8 @@ func (a commands) resolveAccess(ctx context.Context, op *kms.Operation, r *kms.A
 
 // subjectResolver adds the flag --exact, and returns a function that resolves r unless the flag is set.
 func (a commands) subjectResolver(cmd *cobra.Command, op *kms.Operation, r *kms.AccessRequest) func() error {
-	exact := cmd.Flags().Bool("exact", false, "treat NAME as the exact subject claim of --issuer's tokens, without "+
-		"searching for a matching identity")
+	exact := cmd.Flags().Bool("exact", false,
+		"treat NAME as the exact subject, without searching past logins; requires --issuer")
 	return func() error {
 		if !*exact || cli.HasShare(r.Name) {
 			return a.resolveAccess(cmd.Context(), op, r)
@@ -82,9 +82,9 @@ created for others keep working, and the command lists them.
 func (a commands) confirmSuspension(r *kms.AccessRequest) error {
 	name := accessName(&kms.AccessIdentity{Name: r.Name, Issuer: r.Issuer})
 	if !a.CanAsk() {
-		return cli.UsageErrorf("nothing was suspended; add --yes to suspend %s and end its sessions", name)
+		return cli.UsageErrorf("nothing was suspended; add --yes to suspend %s and revoke its sessions", name)
 	}
-	a.Say("This stops " + name + ", and permanently ends all its sessions and tokens.")
+	a.Say("This blocks " + name + ", and permanently revokes all its sessions and tokens.")
 	if confirmed, err := a.Confirm("", "suspend it"); confirmed || err != nil {
 		return err
 	}
@@ -95,11 +95,11 @@ func printSuspension(w io.Writer, answer *kms.AccessAnswer) {
 	switch who := &answer.Identity; {
 	case who.Suspended && who.Issuer != "": // Any text can be a subject, so it may be nobody's.
 		fmt.Fprintln(w, "The subject", accessName(who), "is suspended.")
-		fmt.Fprintln(w, "The suspension stops only sign-ins, sessions and tokens with exactly that subject.")
+		fmt.Fprintln(w, "The suspension blocks only sign-ins, sessions and tokens with exactly that subject.")
 	case who.Suspended:
-		fmt.Fprintln(w, accessName(who), "is suspended. Its sessions and tokens have ended.")
+		fmt.Fprintln(w, accessName(who), "is suspended. Its sessions and tokens are revoked.")
 	case who.Deleted && who.Issuer == "":
-		fmt.Fprintln(w, accessName(who), "does not exist. Any sessions derived from it have ended.")
+		fmt.Fprintln(w, accessName(who), "does not exist. Any sessions derived from it are revoked.")
 	default:
 		fmt.Fprintln(w, accessName(who), "is NOT suspended, because it was resumed after this request.")
 	}

@@ -24,7 +24,7 @@ type accessReport struct {
 
 func (a commands) accessShow() *cobra.Command {
 	who := &kms.AccessRequest{}
-	cmd := &cobra.Command{Use: "show [NAME]", Short: "Show what an identity may use, and its credentials",
+	cmd := &cobra.Command{Use: "show [NAME]", Short: "Show an identity's permissions and credentials",
 		Long: `Lists the keys, secrets, KMIP scopes and roles that an identity may use in one
 region. The identity's credentials are also listed. Access is "conditional" if a
 policy allows it only for some requests, such as those from certain addresses.

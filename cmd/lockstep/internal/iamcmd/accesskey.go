@@ -17,8 +17,8 @@ have two access keys. To rotate, create a second access key, switch your
 applications to it, and then deactivate and delete the first. Use --root instead
 of a user name to manage the access keys of the account's root user.`,
 		a.accessKeyCreate(), a.accessKeyList(),
-		a.accessKeyStatus("activate", "Make an access key usable again", kms.AccessKeyActive),
-		cli.Grave(a.accessKeyStatus("deactivate", "Make an access key unusable until it is activated",
+		a.accessKeyStatus("activate", "Reactivate an access key", kms.AccessKeyActive),
+		cli.Grave(a.accessKeyStatus("deactivate", "Deactivate an access key without deleting it",
 			kms.AccessKeyInactive)),
 		a.accessKeyDelete(), a.accessKeyLastUsed())
 }

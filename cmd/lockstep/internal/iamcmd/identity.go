@@ -188,5 +188,5 @@ func (a commands) boundaryDelete(k *identityKind) *cobra.Command {
 	cmd := cli.Grave(&cobra.Command{Use: "delete NAME", Short: "Remove the permissions boundary from a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s boundary delete %s", k.noun, k.exampleName)})
 	return cli.Command(a.App, cmd, k.deleteBoundary, r, cli.ArgsInto(&r.Name),
-		cli.PrintSentence(func() string { return r.Name + " has no boundary." }))
+		cli.PrintSentence(func() string { return r.Name + " has no permissions boundary." }))
 }

@@ -40,7 +40,7 @@ func (a commands) policyCreate() *cobra.Command {
 		Long: "Creates a managed policy from the JSON document in FILE or on standard input.",
 		Example: `  lockstep policy create use-app policy.json --description "invoices"
   lockstep policy create use-app < policy.json`}
-	cmd.Flags().StringVar(&r.Description, "description", "", "what the policy is for")
+	cmd.Flags().StringVar(&r.Description, "description", "", "description of the policy")
 	pathVar(cmd, &r.Path)
 	tagVar(cmd, &r.Tags)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicy, (*client.Client).CreatePolicy), r,
@@ -152,7 +152,7 @@ func (a commands) versionCreate() *cobra.Command {
 		Args:    cli.Between(1, 2, "POLICY", "FILE"),
 		Long:    "Creates a version of a managed policy from the JSON document in FILE or on standard input.",
 		Example: "  lockstep policy version create " + examplePolicyARN + " policy.json --set-default --wait all"}
-	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the default version")
+	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make the new version the default")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r,
 		func(args []string) (err error) {
 			r.PolicyARN = args[0]

@@ -52,7 +52,7 @@ func (a commands) userCreate() *cobra.Command {
 	tagVar(cmd, &u.Tags)
 	boundaryVar(cmd, &u.PermissionsBoundary)
 	cmd.Flags().StringArrayVar(&u.policies, "policy", nil, "`policy` to attach, such as LockstepAuditor; repeatable")
-	cmd.Flags().BoolVar(&u.accessKey, "access-key", false, "create an access key too and print its secret once")
+	cmd.Flags().BoolVar(&u.accessKey, "access-key", false, "also create an access key, and print its secret once")
 	return cli.Calls(a.WriteFlags(cmd), kms.OpCreateUser.Name)
 }
 

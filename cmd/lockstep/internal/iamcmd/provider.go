@@ -56,7 +56,7 @@ func (s *signInFlags) define(cmd *cobra.Command) {
 		"`file` with the OIDC client secret for the web console, or - for standard input; an empty value means no "+
 			"secret")
 	cmd.Flags().StringSliceVar(&s.scopes, "scope", nil, "`scopes` that the web console requests in addition to "+
-		"openid; if empty, the console requests email, profile and groups where the issuer supports them")
+		"openid (default: email, profile and groups, if the issuer supports them)")
 }
 
 func (s *signInFlags) scope() string { return strings.Join(s.scopes, " ") }
@@ -164,8 +164,8 @@ also need permission to delete and create the provider.`,
   lockstep oidc-provider update id.example.com --client-secret-file secret.txt --scope email,profile`}
 	cmd.Flags().StringVar(&ca, "ca-file", "",
 		"PEM file of the CA that signed the issuer's TLS certificate; if empty, Lockstep uses the nodes' system CAs")
-	cmd.Flags().StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach; if empty, the "+
-		"nodes fetch the keys from the issuer")
+	cmd.Flags().StringVar(&keys, "jwks-file", "",
+		"JWK Set file, for an issuer that the nodes cannot reach; if empty, the nodes fetch the keys from the issuer")
 	var signIn signInFlags
 	signIn.define(cmd)
 	cmd.MarkFlagsOneRequired("ca-file", "jwks-file", "client-secret-file", "scope")

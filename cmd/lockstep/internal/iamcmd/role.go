@@ -13,7 +13,7 @@ import (
 
 func (a commands) role() *cobra.Command {
 	k := roleKind()
-	return cli.Group("role", "Manage roles, their trust and their policies",
+	return cli.Group("role", "Manage roles, trust policies and permissions",
 		"A role has no access keys. A principal that is named in the trust policy can assume the role ('lockstep "+
 			"assume-role') to get\ntemporary credentials.",
 		a.roleCreate(),
@@ -50,7 +50,7 @@ fails if the claim is missing, is a list, or contains a slash or wildcard.`,
   lockstep role create ci --trust trust.json --max-session 2h --description "pipelines"`}
 	f := cmd.Flags()
 	f.StringVar(&trust, "trust", "", "JSON file with the trust policy, - for standard input")
-	f.StringVar(&r.Description, "description", "", "what the role is for")
+	f.StringVar(&r.Description, "description", "", "description of the role")
 	f.DurationVar(&longest, "max-session", 0, "maximum session duration, 1h to 12h (default 1h)")
 	pathVar(cmd, &r.Path)
 	tagVar(cmd, &r.Tags)
@@ -99,16 +99,15 @@ it, either set --token-max-ttl higher than --token-ttl, or set --token-periodic.
   lockstep role update ci --role-id ci --token-ttl 20m --token-max-ttl 4h`}
 	f := cmd.Flags()
 	o := &optionalFlags{cmd: cmd}
-	optional(o, &r.Description, f.String, "description", "what the role is for")
+	optional(o, &r.Description, f.String, "description", "description of the role")
 	o.seconds(&r.MaxSessionDuration, "max-session", "maximum session duration, 1h to 12h")
 	optional(o, &r.RoleID, f.String, "role-id", "role_id of AppRole logins")
 	o.seconds(&r.SecretIDTTL, "secret-id-ttl", "maximum lifetime of a new secret ID")
-	optional(o, &r.SecretIDUses, f.Int, "secret-id-uses", "maximum number of logins with a new secret ID")
+	optional(o, &r.SecretIDUses, f.Int, "secret-id-uses", "maximum number of logins for each new secret ID")
 	o.seconds(&r.TokenTTL, "token-ttl", "lifetime of a new token")
 	o.seconds(&r.TokenMaxTTL, "token-max-ttl", "maximum lifetime of a token, including renewals (default --token-ttl)")
 	optional(o, &r.TokenPeriodic, f.Bool, "token-periodic",
-		"issue periodic tokens, which are valid for --token-ttl after each renewal and have no maximum lifetime by "+
-			"default")
+		"issue periodic tokens; each renewal is valid for --token-ttl, and by default renewals are unlimited")
 	optional(o, &r.TokenUses, f.Int, "token-uses", "number of requests that a token may make")
 	optional(o, &r.AnyAZP, f.Bool, "any-azp", "accept JWTs whose azp (authorized party) claim is not a client ID of "+
 		"the issuer")

@@ -25,7 +25,7 @@ func (a commands) aliasCreate() *cobra.Command {
 
 func (a commands) aliasUpdate() *cobra.Command {
 	r := &kms.UpdateAliasRequest{}
-	cmd := &cobra.Command{Use: "update alias/NAME KEY", Short: "Move an alias to another key",
+	cmd := &cobra.Command{Use: "update alias/NAME KEY", Short: "Point an alias to another key",
 		Example: "  lockstep alias update alias/app 6f1b7d0c-0f0a-4f4e-8a54-0d8f2c9f1e11 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAlias, (*client.Client).UpdateAlias), r,
 		a.aliasArgs(cmd, &r.AliasName, &r.TargetKeyID), describeAlias)
@@ -54,7 +54,7 @@ func (a commands) aliasList() *cobra.Command {
 	r := &kms.ListAliasesRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List aliases", Args: cobra.NoArgs,
 		Example: "  lockstep alias list\n  lockstep alias list --key 0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"}
-	cli.KeyVar(cmd, &r.KeyID, "key", "only aliases of this key")
+	cli.KeyVar(cmd, &r.KeyID, "key", "list only the aliases of this key")
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListAliases, (*client.Client).ListAliases), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(),
 		func(all *kms.ListAliasesAnswer) (*[]kms.AliasEntry, *string) { return &all.Aliases, &all.NextMarker },

@@ -89,8 +89,8 @@ func (a commands) grantList() *cobra.Command {
 	r := &kms.ListGrantsRequest{}
 	cmd := &cobra.Command{Use: "list KEY", Short: "List the grants of a key",
 		Example: "  lockstep grant list alias/app\n  lockstep grant list alias/app --grantee arn:aws:iam::111122223333:user/ann -o json"}
-	cmd.Flags().StringVar(&r.GrantID, "id", "", "only the grant with this ID")
-	cmd.Flags().StringVar(&r.GranteePrincipal, "grantee", "", "only grants to the principal with this ARN")
+	cmd.Flags().StringVar(&r.GrantID, "id", "", "list only the grant with this ID")
+	cmd.Flags().StringVar(&r.GranteePrincipal, "grantee", "", "list only grants to the principal with this ARN")
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListGrants, (*client.Client).ListGrants), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID), grantsAndMarker, printGrants)
 }
@@ -124,8 +124,8 @@ func (a commands) grantRetire() *cobra.Command {
 	})
 	f := cmd.Flags()
 	f.StringVar(&r.GrantToken, "token", "", "the grant's token")
-	f.StringVar(&r.KeyID, "key", "", "ARN of the key, with --id")
-	f.StringVar(&r.GrantID, "id", "", "the grant ID, with --key")
+	f.StringVar(&r.KeyID, "key", "", "ARN of the key; requires --id")
+	f.StringVar(&r.GrantID, "id", "", "grant ID; requires --key")
 	cli.DryRunVar(cmd, &r.DryRun)
 	return cli.Calls(a.WriteFlags(cmd), "RetireGrant")
 }

@@ -134,8 +134,8 @@ func parseRSA(der []byte) (keyFile, error) {
 }
 
 func errPrimes(n int) error {
-	return fmt.Errorf("the file contains an RSA key with %d primes; Lockstep supports only two-prime keys, and no "+
-		"conversion exists: use another key", n)
+	return fmt.Errorf("the file contains an RSA key with %d primes, but Lockstep supports only two-prime keys. The "+
+		"key cannot be converted: use another key", n)
 }
 
 func nameOtherDER(der []byte) error {

@@ -44,7 +44,7 @@ func ParseMaterial(file []byte) (kms.Sensitive, error) {
 }
 
 // errOtherForm is how a parser of one form says that the content has another.
-var errOtherForm = errors.New("the content has another form")
+var errOtherForm = errors.New("the content has an unexpected format")
 
 func parseKeyFile(file []byte) (keyFile, error) {
 	k, err := parseDER(file)

@@ -33,7 +33,7 @@ leaves out keys that were created during the period that you specify. If a key's
 usage records may be incomplete, --unused reports that key on standard error
 instead of listing it as unused.`}
 	usage := cmd.Flags().Bool("usage", false, "show the last use of each key")
-	unused := cmd.Flags().Duration("unused", 0, "only keys that were not used for this long, such as 90d")
+	unused := cmd.Flags().Duration("unused", 0, "list only keys that have not been used for this long, such as 90d")
 	d := &keyDetails{keys: map[string]kms.KeyMetadata{}, failures: map[kms.Code]describeFailures{}}
 	list := func(c *client.Client, ctx context.Context, r *kms.ListRequest, opts ...client.Option) (*kms.ListKeysAnswer, error) {
 		answer, err := c.ListKeys(ctx, r, opts...)

@@ -19,8 +19,8 @@ func (a commands) search() *cobra.Command {
 appears in an alias, the description, a tag (KEY=VALUE) or the ID. The search
 matches substrings and is case-insensitive.`,
 		Example: "  lockstep key search invoices team=billing\n  lockstep key search --state PendingDeletion"}
-	cmd.Flags().StringVar(&r.KeyState, "state", "", "only keys in this state, such as Disabled")
-	cmd.Flags().StringVar(&r.KeySpec, "key-spec", "", "only keys of this spec, such as RSA_2048")
+	cmd.Flags().StringVar(&r.KeyState, "state", "", "list only keys in this state, such as Disabled")
+	cmd.Flags().StringVar(&r.KeySpec, "key-spec", "", "list only keys of this spec, such as RSA_2048")
 	cli.Complete(cmd, "state", kms.KeyStates)
 	cli.Complete(cmd, "key-spec", kms.KeySpecs)
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpSearchKeys, (*client.Client).SearchKeys), r,

@@ -74,9 +74,9 @@ func (b *storeBackend) addFlags(cmd *cobra.Command) {
 	f.StringVar(&b.request.XksProxyVpcEndpointServiceName, "xks-vpc-service", "", "for a VPC (not supported)")
 	f.StringVar(&b.request.XksProxyVpcEndpointServiceOwner, "xks-vpc-owner", "", "for a VPC (not supported)")
 	f.StringVar(&b.accessKeyID, "xks-access-key-id", "",
-		"access key ID of the proxy's credential, with --xks-secret-file")
+		"access key ID for the proxy; requires --xks-secret-file")
 	f.StringVar(&b.secretFile, "xks-secret-file", "",
-		"file with the secret of the proxy's credential, - for standard input")
+		"file with the secret access key for the proxy, or - for standard input")
 	cmd.MarkFlagsRequiredTogether("xks-access-key-id", "xks-secret-file")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "xks-secret-file")
 }
@@ -228,8 +228,8 @@ func (a commands) storeList() *cobra.Command {
 				})
 		},
 	}
-	cmd.Flags().StringVar(&r.CustomKeyStoreID, "id", "", "only the key store with this ID")
-	cmd.Flags().StringVar(&r.CustomKeyStoreName, "name", "", "only the key store with this name")
+	cmd.Flags().StringVar(&r.CustomKeyStoreID, "id", "", "show only the key store with this ID")
+	cmd.Flags().StringVar(&r.CustomKeyStoreName, "name", "", "show only the key store with this name")
 	cmd.MarkFlagsMutuallyExclusive("id", "name")
 	cli.PageFlags(cmd, page)
 	return cli.Calls(cmd, "DescribeCustomKeyStores")

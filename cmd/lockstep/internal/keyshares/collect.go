@@ -40,8 +40,8 @@ func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
 	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit only your own key share; the operation runs when "+
 		"enough holders have submitted their shares")
-	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the operation that --collect would approve, without "+
-		"approving it; requires your key share")
+	cmd.Flags().BoolVar(&g.preview, "preview", false,
+		"show what --collect would do; you must enter your share, but it does not count toward the threshold")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -160,7 +160,7 @@ func (g *Collector) printProgress(w io.Writer, answer *ceremony.CollectAnswer) {
 	if g.preview {
 		fmt.Fprint(w, "\nThis preview did not count your share toward the threshold.\n")
 	} else {
-		fmt.Fprint(w, "\nYour share counts. Each other holder must run the same command.\n")
+		fmt.Fprint(w, "\nYour share was counted. The other holders must run the same command.\n")
 	}
 }
 

@@ -31,7 +31,7 @@ func (a commands) create() *cobra.Command {
 objects of one scope. A scope is a named set of objects. Give each system its
 own scope, but use one scope for all members of a database cluster.` + filesHelp,
 		Example: "  lockstep kmip client create orders-db --scope orders --out orders-db"}
-	cmd.Flags().StringVar(&r.Scope, "scope", "", "a name for the set of objects that the client sees")
+	cmd.Flags().StringVar(&r.Scope, "scope", "", "name of the set of objects that the client can access")
 	_ = cmd.MarkFlagRequired("scope") // The flag exists.
 	i := a.newIssuer(cmd, &r.Name, &r.Certificate)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateKMIPClient,
@@ -92,8 +92,7 @@ func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.R
 func (a commands) listClients() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the clients, and when their certificates expire",
 		Example: "  lockstep kmip client list\n  lockstep kmip client list --usage"}
-	usage := cmd.Flags().Bool("usage", false, "show the times of each certificate's latest use and latest refused "+
-		"request")
+	usage := cmd.Flags().Bool("usage", false, "show when each certificate was last used and last refused")
 	list := cli.NewOperation(kms.OpListKMIPClients, cli.NoRequest((*client.Client).ListKMIPClients))
 	return cli.Command(a.App, cmd, list, &kms.Empty{}, cli.ArgsInto(),
 		func(w io.Writer, all *kms.ListKMIPClientsAnswer) {

@@ -50,7 +50,7 @@ with status 1 if anything was not copied.`,
 	cmd.Flags().StringVar(&m.from.addr, "from", "", "the other server, as HOST[:PORT]")
 	cmd.Flags().StringVar(&m.from.dir, "from-client", "", "folder with the client's TLS files for the other server")
 	cmd.Flags().StringVar(&m.to.addr, "to", "", "a node's KMIP address, as HOST[:PORT]")
-	cmd.Flags().StringVar(&m.to.dir, "to-client", "", "folder that 'lockstep kmip client create' wrote")
+	cmd.Flags().StringVar(&m.to.dir, "to-client", "", "folder created by 'lockstep kmip client create'")
 	for _, flag := range []string{"from", "from-client", "to", "to-client"} {
 		_ = cmd.MarkFlagRequired(flag) // The flag exists.
 	}

@@ -36,7 +36,7 @@ type loginOptions struct {
 
 func (a commands) login() *cobra.Command {
 	var o loginOptions
-	cmd := &cobra.Command{Use: "login [ROLE]", Short: "Log in at your identity provider, in a browser",
+	cmd := &cobra.Command{Use: "login [ROLE]", Short: "Log in with your identity provider in a browser",
 		Args: cobra.MaximumNArgs(1),
 		Long: `Opens the console in a browser, where you sign in at your account's identity
 provider and confirm the login. You get a session for ROLE. Later commands use

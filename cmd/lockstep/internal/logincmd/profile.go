@@ -48,7 +48,7 @@ func settingsOf(p *profile.Profile) []setting {
 		{"region", "region", &p.Region, false},
 		{"site", "site whose nodes are preferred", &p.Site, false},
 		{"account", "account of the client certificate or the role", &p.Account, false},
-		{"role", "role that 'lockstep login' asks for", &p.Role, false},
+		{"role", "default role for 'lockstep login'", &p.Role, false},
 		{"console", "`URL` of the console for 'lockstep login', if not a node's address", &p.Console, false},
 	}
 }

@@ -90,7 +90,8 @@ The following are reported, but do not change the exit status:
 
 - other types of secrets engine
 - HMAC keys that are not copied because you omitted --hmac
-- retired versions (below min_decryption_version) and soft-deleted versions
+- key versions below min_decryption_version, which are not copied
+- soft-deleted secret versions, which are not copied
 - key rotation schedules and deletion_allowed
 - the warning that Lockstep produces longer ciphertexts than Vault
 
@@ -131,22 +132,22 @@ The following cause exit status 1 only with the flags shown:
 	f.StringVar(&o.mount, "mount", "transit", "copy the keys from the transit engine at this `path`")
 	f.StringVar(&o.exportMethod, "by", vaultByWrapping, "`way` to transfer keys: wrapped, export or backup")
 	f.StringArrayVar(&o.files, "file", nil, "`file` with a saved backup or export of a transit key; repeatable")
-	f.StringVar(&o.prefix, "prefix", "", "put this `text` before each key's name in Lockstep")
-	f.StringSliceVar(&o.rsaDecryptKeys, "rsa-decrypt", nil, "`names` of RSA keys to use for decryption instead of "+
-		"signing in the REST and AWS APIs")
-	f.StringSliceVar(&o.rsaSignKeys, "rsa-sign", nil, "`names` of RSA keys to use for signing in the REST and AWS "+
-		"APIs (the default)")
+	f.StringVar(&o.prefix, "prefix", "", "prefix each key's name in Lockstep with this `text`")
+	f.StringSliceVar(&o.rsaDecryptKeys, "rsa-decrypt", nil,
+		"`names` of RSA keys that the REST and AWS APIs should treat as decryption keys")
+	f.StringSliceVar(&o.rsaSignKeys, "rsa-sign", nil,
+		"`names` of RSA keys that the REST and AWS APIs should treat as signing keys (the default)")
 	f.BoolVar(&o.copyHMACKeys, "hmac", false,
-		"with --by wrapped, also copy each transit key's HMAC keys, which pass through this machine in plaintext; "+
-			"with other methods, also store each HMAC key as a separate key named NAME-hmac")
+
+		"with --by wrapped: also copy HMAC keys, which pass through this machine in plaintext. With --by export or "+
+			"backup: also store each HMAC key as a separate key, NAME-hmac")
 	f.BoolVar(&o.noVersionKeys, "no-version-keys", false,
 		"do not create separate keys (NAME-vN) for older versions of signing, RSA and HMAC keys; applies only if the "+
 			"cluster is at storage format level 3 or later")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
 	f.BoolVar(&o.verify, "verify", false, "compare keys, secrets and access rules with Vault; change nothing")
-	f.StringSliceVar(&o.accepted, "accept", nil, "with --verify, do not fail on the differences that have these "+
-		"`IDs` in the report")
+	f.StringSliceVar(&o.accepted, "accept", nil, "`IDs` of reported differences that should not make --verify fail")
 	for _, other := range []string{"dry-run", "draft", "file"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", other)
 	}

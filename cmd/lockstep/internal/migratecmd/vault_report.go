@@ -193,7 +193,7 @@ func (r *vaultReport) print(w io.Writer) {
 		printList(w, s.Name, append([]string{s.Error}, s.Differences...))
 	}
 	if more := len(remarked) - vaultMaxListed; more > 0 {
-		fmt.Fprintf(w, "\n-o json has the errors and differences of %s.\n", text.Count(more, "more secret"))
+		fmt.Fprintf(w, "\nUse -o json to see the errors and differences of %s.\n", text.Count(more, "more secret"))
 	}
 	for _, m := range r.FailedMounts {
 		printList(w, m.Mount+"/", []string{m.Error})

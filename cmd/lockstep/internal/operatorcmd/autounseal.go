@@ -39,7 +39,7 @@ such as a TPM, an HSM or another KMS. You can always unseal a node manually with
 
 func printAutoUnseal(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 	if len(s.Keys) == 0 {
-		fmt.Fprintln(w, "Only key shares unseal the nodes.")
+		fmt.Fprintln(w, "Auto-unseal is off. Only key shares can unseal the nodes.")
 		return
 	}
 	cli.Row(w, "KEY", "SINCE", "UNSEALS")

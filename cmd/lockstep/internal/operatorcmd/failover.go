@@ -201,7 +201,7 @@ func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, a
 		case err != nil:
 			return nil, err
 		case slices.Contains(all, given[0]):
-			fmt.Fprintln(f.Err, "That share was given already.")
+			fmt.Fprintln(f.Err, "That share was already submitted.")
 		default:
 			all, need = append(all, given...), seen.Threshold
 		}

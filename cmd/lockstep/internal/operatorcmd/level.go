@@ -16,7 +16,7 @@ import (
 
 func (a commands) operatorLevel() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "level", Short: "Show whether, and until when, an upgrade can be rolled back", Args: cobra.NoArgs,
+		Use: "level", Short: "Show the upgrade status and the rollback deadline", Args: cobra.NoArgs,
 		Long: `Shows the state of an upgrade. The cluster's storage format level is a number that determines which
 features are enabled. A release's new features stay off until the cluster finalizes the upgrade by moving to that
 release's level. This happens automatically once every node has run the release for a day (the level_soak setting).

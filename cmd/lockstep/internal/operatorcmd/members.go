@@ -120,7 +120,7 @@ func (a commands) operatorPromote() *cobra.Command {
 func (a commands) operatorDemote() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "demote NAME", Short: "Make a node a non-voter; it keeps serving", Args: cli.Exactly("NAME"),
+		Use: "demote NAME", Short: "Make a node a non-voter that keeps serving requests", Args: cli.Exactly("NAME"),
 		Long: `Makes a node a non-voter. The node keeps serving all
 requests, but no longer counts toward the quorum for writes. Use this for a node that is distant, slow, or about to be
 stopped for a long time. The command reports how many failures the cluster can then survive, and asks for confirmation

@@ -89,8 +89,7 @@ then lost permanently.`,
 	f := cmd.Flags()
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would change, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
-	f.StringSliceVar(&r.GiveUp, "give-up", nil, "if data on this `NODE` cannot be merged into the cluster, abandon "+
-		"that data; repeatable")
+	f.StringSliceVar(&r.GiveUp, "give-up", nil, "abandon any data on this `NODE` that cannot be merged; repeatable")
 	return g.AddFlags(cli.Calls(cmd, "RejoinSite"))
 }
 
@@ -98,7 +97,7 @@ then lost permanently.`,
 func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.RejoinSiteRequest, meta *client.Meta) (
 	*ceremony.RejoinSiteAnswer, error) {
 	for {
-		done := a.PrintIfSlow("Working with the nodes left behind. If you interrupt this, run it again.")
+		done := a.PrintIfSlow("Waiting for the returning nodes. If interrupted, run the command again.")
 		answer, err := c.RejoinSite(ctx, r, client.NoTimeout(), client.WithMeta(meta))
 		done()
 		if responseLost(err) && !r.DryRun {
@@ -145,7 +144,7 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 				"lockstep audit search --event RepeatRevocation -o json\n")
 		}
 		if m.Unreadable > 0 {
-			fmt.Fprintf(w, "%s of that state cannot be opened.\n", text.Count(m.Unreadable, "record"))
+			fmt.Fprintf(w, "%s of that state cannot be decrypted.\n", text.Count(m.Unreadable, "record"))
 		}
 		left := atOldSite(m.Left)
 		m.Added = atOldSite(m.Added)
@@ -193,7 +192,7 @@ func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer, advice string) 
 	if len(answer.Joined) > 0 && answer.Site == sitename.None {
 		fmt.Fprint(w, "\nTo unseal the sealed nodes:\n  lockstep operator unseal --cluster\n")
 	} else if len(answer.Joined) > 0 {
-		fmt.Fprintf(w, "\nTo unseal the sealed nodes and move the votes to them:\n  lockstep operator unseal "+
+		fmt.Fprintf(w, "\nTo unseal the sealed nodes and make them the voters:\n  lockstep operator unseal "+
 			"--cluster\n  lockstep operator site switchover %s\n", answer.Site)
 	}
 }

@@ -108,7 +108,7 @@ func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	}()
 	p := s.Pending
 	if p == nil {
-		cli.Row(w, "REKEY", "none is under way")
+		cli.Row(w, "REKEY", "none is in progress")
 		return
 	}
 	cli.Pairs(w, "REKEY", p.RekeyID, "SINCE", p.CreatedAt, "TO", anyShares(p.Threshold, p.Shares),
@@ -245,8 +245,8 @@ func (a commands) confirmUnproven(p *ceremony.PendingRekey) error {
 	if p == nil || len(p.Missing) == 0 {
 		return nil
 	}
-	agreed, err := a.Confirm("Nobody has proven share "+keyshares.FormatNumbers(p.Missing)+
-		". A lost share cannot be recreated. ", "finish anyway")
+	agreed, err := a.Confirm("Nobody has confirmed receipt of share "+keyshares.FormatNumbers(p.Missing)+". A "+
+		"lost share cannot be recreated. ", "finish anyway")
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 		return err
 	}
 	if !s.target.Sealed {
-		a.Remark(s.target.Name + " was unsealed already. With --cluster, that node passes the shares on to sealed " +
+		a.Remark(s.target.Name + " is already unsealed. With --cluster, that node passes the shares on to sealed " +
 			"nodes.")
 	}
 	for _, m := range slices.DeleteFunc(s.sealed, func(m kms.Member) bool { return m == s.target }) {

@@ -55,8 +55,8 @@ Set the bound before an outage. A site that is already disconnected keeps its pr
 		},
 		func(w io.Writer, answer *kms.SitesAnswer) {
 			s := siteNamed(answer, r.Site)
-			fmt.Fprintf(w, "Site %s serves for %s when it is cut off. A revocation may take that long "+
-				"to apply there.\n",
+			fmt.Fprintf(w,
+				"If disconnected, site %s keeps serving for %s. A revocation may take that long to apply there.\n",
 				r.Site, status.Span(s.BoundSeconds))
 			if s.Away {
 				fmt.Fprintln(w, "The site is unreachable, and keeps its previous bound until it reconnects.")
@@ -111,7 +111,7 @@ If the number of voters would drop below three, the command asks for confirmatio
 			}
 			answer = awaitReports(cmd.Context(), c, answer, up)
 			return a.Print(answer, func(w io.Writer) {
-				fmt.Fprintf(w, "Site %s has the votes, and %s leads.\n\n", site, answer.Leader)
+				fmt.Fprintf(w, "Site %s is the voting site, and %s is the leader.\n\n", site, answer.Leader)
 				statuscmd.PrintSites(w, answer)
 			})
 		},
@@ -193,9 +193,9 @@ func switchoverProgress(seen *kms.SitesAnswer) string {
 	for _, s := range seen.Sites {
 		votes = append(votes, fmt.Sprintf("%d at site %s", s.Voters, s.Name))
 	}
-	leader := "no node"
+	leader := "not elected yet"
 	if seen.Leader != "" {
 		leader = seen.Leader
 	}
-	return fmt.Sprintf("Votes: %s; %s leads.", strings.Join(votes, ", "), leader)
+	return fmt.Sprintf("Voters: %s. The leader is %s.", strings.Join(votes, ", "), leader)
 }

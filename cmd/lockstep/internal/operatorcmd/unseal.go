@@ -31,8 +31,8 @@ Enter the share at a hidden prompt, on standard input (one share per line), or a
 machine can see arguments while the command runs.
 
 With --cluster, the node that receives the shares relays them to every sealed node. This works even if the receiving
-node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. Once you have
-submitted enough shares, the command reports an error if any node missed one of them.`,
+node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. If a node did not
+receive every share, the command fails when you submit the last required share.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {

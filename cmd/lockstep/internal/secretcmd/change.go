@@ -21,8 +21,8 @@ import (
 // writeCommand completes a command that writes a version of the secret NAME.
 func (a commands) writeCommand(cmd *cobra.Command, r *kms.PutSecretRequest, fill func(fields []string) error,
 	write cli.Method[kms.PutSecretRequest, kms.PutSecretAnswer]) *cobra.Command {
-	cas := cmd.Flags().Int("cas", 0, "write only if the secret's newest version is this `version` (check-and-set); "+
-		"use 0 to write only if the secret has no versions")
+	cas := cmd.Flags().Int("cas", 0,
+		"write only if the newest `version` has this number (check-and-set); use 0 for a secret that has no versions")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutSecret, write), r, func(args []string) error {
 		if name, _, isField := strings.Cut(args[0], "="); isField && !strings.Contains(name, "/") {
 			// Sent as a name, the value would be written to the audit trail.

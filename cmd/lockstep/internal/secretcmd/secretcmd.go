@@ -60,7 +60,7 @@ otherwise under the managed key alias/aws/kv.`,
   lockstep secret put kv/shop/db --env-file .env
   lockstep secret put mariadb/1 --random data`}
 	in := cmd.Flags().String("in", "", "read the value from this `file`")
-	random := cmd.Flags().String("random", "", "write 32 random bytes, in hex, as this `field`")
+	random := cmd.Flags().String("random", "", "generate 32 random bytes and store them as hex in this `field`")
 	envFile := envFileFlag(cmd)
 	cli.KeyVar(cmd, &r.KeyID, "key", "encrypt under this key")
 	cmd.MarkFlagsMutuallyExclusive("in", "random", "env-file")
@@ -113,7 +113,7 @@ An existing file keeps its owner and group, but is no longer world-readable.`,
   lockstep secret get kv/shop/db --field ca --out ca.pem
   lockstep secret get kv/shop/db -o env`}
 	out := cmd.Flags().String("out", "", "write to this `file` instead of standard output")
-	cmd.Flags().IntVar(&r.Version, "version", 0, "this version instead of the newest")
+	cmd.Flags().IntVar(&r.Version, "version", 0, "read this version instead of the newest")
 	field := cmd.Flags().String("field", "", "print only the field with this `name`, as raw text with no added newline")
 	cmd.Args = cli.Exactly("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -150,7 +150,7 @@ func (a commands) list() *cobra.Command {
 	r := &kms.ListSecretsRequest{}
 	cmd := &cobra.Command{Use: "list [PREFIX]", Short: "List the names of secrets", Args: cli.AtMost("PREFIX"),
 		Example: "  lockstep secret list mariadb/\n  lockstep secret list --key alias/kv/mariadb"}
-	cli.KeyVar(cmd, &r.KeyID, "key", "only secrets with a version that is encrypted under this key")
+	cli.KeyVar(cmd, &r.KeyID, "key", "list only secrets that have a version encrypted under this key")
 	fill := func(args []string) error {
 		if len(args) > 0 {
 			r.Prefix = args[0]
@@ -196,7 +196,7 @@ func (a commands) update() *cobra.Command {
 		Long: `Changes the settings that you specify. Never set --max-versions on a secret that
 holds a database's key: the database's files and backups need the old versions.`,
 		Example: "  lockstep secret update kv/shop/db --cas-required --metadata owner=shop"}
-	keep := cmd.Flags().Int("max-versions", 0, "versions to keep; 0: use the mount's setting")
+	keep := cmd.Flags().Int("max-versions", 0, "number of versions to keep; 0 uses the mount's setting")
 	cas := cmd.Flags().Bool("cas-required", false, "refuse writes without --cas")
 	notes := cmd.Flags().StringArray("metadata", nil, "`NAME=VALUE`, repeatable; replaces all custom metadata")
 	cmd.MarkFlagsOneRequired("max-versions", "cas-required", "metadata")
@@ -252,7 +252,7 @@ func (a commands) delete() *cobra.Command {
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretVersions,
 		(*client.Client).DeleteSecretVersions), r, versionArgs(r),
 		cli.PrintSentence(func() string {
-			return "Deleted; 'lockstep secret undelete' undoes it, except for destroyed versions."
+			return "Deleted. 'lockstep secret undelete' restores versions that are not destroyed."
 		}))
 }
 

@@ -26,7 +26,7 @@ var nodeChecks = []struct {
 	fails                       func(*status.Sample) bool
 }{
 	{"time_sync", "lockstep_clock_offset_seconds",
-		"the clock differs from the other nodes by over 2 s", "turn time synchronization on, such as chrony",
+		"the clock differs from the other nodes by over 2 s", "enable time synchronization, for example with chrony",
 		func(s *status.Sample) bool { return math.Abs(s.Sum("lockstep_clock_offset_seconds")) > maxClockOffset }},
 	{"swap", "lockstep_memory_swap_bytes",
 		"keys may be swapped to disk", "turn swap off, or encrypt it",
@@ -68,7 +68,7 @@ func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 	if members == nil {
 		r.Skip("whether voters share a machine", "the member list is unavailable")
 	} else if names := votersOnOneMachine(members); len(names) > 0 {
-		add("machines", "voters share a machine: "+strings.Join(names, ", "), "give each voter a machine of its own")
+		add("machines", "voters share a machine: "+strings.Join(names, ", "), "run each voter on a separate machine")
 	}
 	for _, c := range nodeChecks {
 		var names []string

@@ -22,14 +22,14 @@ var checks = []struct {
 	ownAccount   bool // It sees only the caller's account.
 	optional     bool // --production passes without it. New checks set this, so that existing scripts keep passing.
 }{
-	{name: "votes, and how many nodes may fail", run: judgeMembers},
+	{name: "voters and fault tolerance", run: judgeMembers},
 	{name: "members that are missing from --addr", run: judgeUnasked, needsMembers: true, optional: true},
 	{name: "auto-unseal keys that were left behind", run: judgeUnsealKeys, needsMembers: true},
 	{name: "whether the audit files can be read", run: judgeTrails, needsMembers: true},
 	{name: "unfinished rekeys", run: plain(judgeRekey), optional: true},
 	{name: "whether the key shares are still available", run: plain(judgeShares)},
 	{name: "whether every key can be managed", run: judgeLockedKeys},
-	{name: "who is closest to each limit", run: judgeLimits, optional: true},
+	{name: "usage of each limit", run: judgeLimits, optional: true},
 	{name: "pending approvals", run: judgeApprovals, optional: true},
 	{name: "trust policies", run: plain(judgeTrust), optional: true, ownAccount: true},
 	{name: rootKeyCheck, run: judgeRootKey, ownAccount: true},

@@ -22,7 +22,7 @@ const siteHealthTimeout = 3 * time.Second
 // SitesCommand returns the 'operator site status' command.
 func SitesCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Harmless(&cobra.Command{
-		Use: "status", Short: "Show the sites, and how far each is behind", Args: cobra.NoArgs,
+		Use: "status", Short: "Show the sites and their replication lag", Args: cobra.NoArgs,
 		Long: `Shows the nodes, number of voters, replication lag and revocation bound of each site. The revocation
 bound is how long a site keeps serving requests while it is disconnected. The output also shows which site is required
 for a quorum, and any action that you need to take.

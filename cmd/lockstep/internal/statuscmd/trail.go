@@ -66,7 +66,7 @@ func judgeRekey(ctx context.Context, r *status.Report, to *client.Client) error 
 		for i, n := range s.Pending.Missing {
 			missing[i] = strconv.Itoa(n)
 		}
-		r.Warn("rekey", "a rekey has been in progress since %s, and nobody has proven share %s",
+		r.Warn("rekey", "a rekey has been in progress since %s, and nobody has confirmed receipt of share %s",
 			s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
 	}
 	return err

@@ -93,8 +93,8 @@ func (a *commands) format() *cobra.Command {
 encrypt existing data. The device must be blank, unless you specify
 --overwrite. Afterwards, open the volume and create a file system on it.`,
 		Example: "  lockstep volume format /dev/sdb --key alias/db --name db"}
-	cmd.Flags().StringVar(&a.name, "name", "", "the volume opens as /dev/mapper/NAME (default: its UUID)")
-	overwrite := cmd.Flags().Bool("overwrite", false, "destroy whatever is on the device")
+	cmd.Flags().StringVar(&a.name, "name", "", "name of the opened volume in /dev/mapper (default: its UUID)")
+	overwrite := cmd.Flags().Bool("overwrite", false, "destroy any existing data on the device")
 	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) {
 		if a.key == "" {
 			return nil, cli.UsageErrorf("--key is required")
@@ -160,7 +160,7 @@ func (a *commands) retry(ctx context.Context, timeout time.Duration, f func() (*
 }
 
 func (a *commands) close() *cobra.Command {
-	return a.onVolume(cli.Harmless(&cobra.Command{Use: "close DEVICE", Short: "Lock a volume again",
+	return a.onVolume(cli.Harmless(&cobra.Command{Use: "close DEVICE", Short: "Close an open volume",
 		Long: `Removes the decrypted device and its key from the kernel. Unmount the file
 system first. DEVICE is the device that you passed to 'volume open'. The command
 does not need the cluster or the Lockstep key.`,
