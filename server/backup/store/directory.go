@@ -26,7 +26,7 @@ const (
 )
 
 // ErrNoSpace means that a file was abandoned to keep the disk from filling up.
-var ErrNoSpace = errors.New("no space is left on the disk, apart from the minimum that must stay free for other files")
+var ErrNoSpace = errors.New("no space is left on the disk, apart from the space reserved for other files")
 
 // Put implements Store.
 func (d Directory) Put(ctx context.Context, name string, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
@@ -35,6 +35,9 @@ func (d Directory) Put(ctx context.Context, name string, write func(io.Writer) e
 		return &fs.PathError{Op: "save", Path: file, Err: fs.ErrExist}
 	}
 	f, err := os.CreateTemp(d.Path, "."+name+partialMarker+"*") // CreateTemp uses mode 0600.
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		failed.Op, failed.Path = "save", file // The temporary name means nothing to the user.
+	}
 	if err != nil {
 		return err
 	}

@@ -100,6 +100,14 @@ func TestDirectory(t *testing.T) {
 	}
 }
 
+func TestMissingDirectoryErrorNamesTheBackup(t *testing.T) {
+	d := Directory{Path: filepath.Join(t.TempDir(), "missing")}
+	err := d.Put(t.Context(), "a.backup", nil, nil)
+	if !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), filepath.Join(d.Path, "a.backup")+":") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // TestSpareBytes checks that a disk is not filled completely, because the node's data may be on it.
 func TestSpareBytes(t *testing.T) {
 	d := Directory{Path: t.TempDir(), MinFreeBytes: 1 << 62}
