@@ -1,10 +1,34 @@
 package status
 
 import (
+	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
+
+// BackupUnknown reports whether no backup was found, but a member that did not report may have one. Each node has its
+// own schedule and destination.
+func (r *Report) BackupUnknown() bool {
+	incomplete := func(n *Reported) bool {
+		return n.Health == nil || n.LeftBehind || IsQuarantined(n.Health) || n.Health.Members > len(r.Nodes)
+	}
+	return noBackupFound(r.Backup) && (r.unasked || slices.ContainsFunc(r.Nodes, incomplete))
+}
+
+// BackupUnknown is Report.BackupUnknown for a status that a node has collected.
+func BackupUnknown(a *kms.ClusterStatusAnswer) bool {
+	return noBackupFound(a.Backup) && slices.ContainsFunc(a.Nodes, func(n kms.NodeStatus) bool {
+		return !n.Reported || n.Member.Reason == "quarantined"
+	})
+}
+
+// noBackupFound is false while a restore awaits its release, which pauses backups on every node.
+func noBackupFound(b *ceremony.BackupAnswer) bool {
+	return b == nil || b.Made == nil && !b.AwaitsRelease
+}
 
 // judgeNodeBackup warns if a node's backups are failing or overdue. It also updates r.Backup, the newest backup among
 // the nodes judged so far.

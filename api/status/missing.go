@@ -70,6 +70,7 @@ func (r *Report) WarnLeaderless() {
 // JudgeUnasked looks at the members whose addresses were not queried. It warns about those that are down or sealed.
 func (r *Report) JudgeUnasked(members []kms.Member) {
 	for _, m := range members {
+		r.unasked = r.unasked || !r.Asked(m)
 		switch {
 		case r.Asked(m), r.isAway(m.Name):
 		case !m.Healthy:

@@ -43,6 +43,8 @@ type Report struct {
 
 	// Sites is nil without sites, or if they could not be listed. Set it before calling Judge.
 	Sites *kms.SitesAnswer `json:"sites,omitempty"`
+
+	unasked bool // whether JudgeUnasked found a member that was not queried
 }
 
 // Node holds the status that a node reports to unauthenticated callers.

@@ -254,7 +254,7 @@ func checkBackups(w *walk) {
 	w.do(chromedp.Reload())
 	w.checkPage("cluster-backed-up")
 	w.click("Backups")
-	w.page("backups", "On schedule", "read back and verified")
+	w.page("backups", "On schedule", "verified when it was saved")
 	advice := w.advice()
 	w.c.Script(w.T, "cd "+w.TempDir()+"; "+advice[0]+"; "+withShares(advice[1], w.c.Shares[:3]))
 }

@@ -105,6 +105,9 @@ func TestFirstStartAndFailures(t *testing.T) {
 	b.visit(c.URL + "/ui/cluster")
 	b.sees("node-0 is not responding", "Check that the node is running", "2 of 3")
 	b.checkPage("cluster-unwell")
+	b.lacks("No schedule") // The dead node may have one.
+	b.click("Backups")
+	b.sees("some nodes did not report")
 	b.visit(strings.Replace(c.Nodes[1], "127.0.0.1", "localhost", 1) + "/ui/keys")
 	b.lacks("alias/first")
 	b.fill("Access key ID", id, "Secret access key", secrets[3]) // Sign in again, because cookies are per host name.

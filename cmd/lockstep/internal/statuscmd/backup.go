@@ -8,12 +8,16 @@ import (
 )
 
 // formatBackup describes the newest backup.
-func formatBackup(b *ceremony.BackupAnswer, now time.Time) string {
+func formatBackup(b *ceremony.BackupAnswer, unknown bool, now time.Time) string {
 	switch {
+	case unknown:
+		return "unknown"
 	case b == nil:
 		return "none scheduled"
 	case b.AwaitsRelease && b.Made == nil:
 		return "none until the restore is released"
+	case b.Made == nil && b.Failure != "": // The destination may have backups that the node cannot list.
+		return "none found"
 	case b.Made == nil:
 		return "none yet"
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -30,7 +31,8 @@ func printClusterStatus(w io.Writer, s *kms.ClusterStatusAnswer) {
 	for _, m := range s.Minutes {
 		all, refused, failed = all+m.Requests, refused+m.Refused, failed+m.Failed
 	}
-	cli.Pairs(w, "CRYPTO", s.Serves, "WRITES", s.Writes, "BACKUP", formatBackup(s.Backup, time.Now()),
+	cli.Pairs(w, "CRYPTO", s.Serves, "WRITES", s.Writes,
+		"BACKUP", formatBackup(s.Backup, status.BackupUnknown(s), time.Now()),
 		"LAST HOUR", fmt.Sprintf("%s, %d refused, %d failed", text.Count(all, "call"), refused, failed))
 	fmt.Fprintln(w)
 	row := SiteRows(w, s.Sites != nil)

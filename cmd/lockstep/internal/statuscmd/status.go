@@ -60,7 +60,7 @@ unseal progress, use 'lockstep operator status'.`,
 	return c.addFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "ListSites"))
 }
 
-const membersUnknownNote = `Only these addresses were asked, so other members may be down. List every node
+const membersUnknownNote = `Only these addresses were queried, so other members may be down. List every node
 in --addr, or use an identity that may run 'lockstep operator members'.
 `
 
@@ -145,11 +145,7 @@ func printReport(w io.Writer, r *status.Report) {
 	} else if l != nil { // The way back matters only during an upgrade. 'lockstep operator level' always shows it.
 		cli.Row(w, "LEVEL", l.Taken)
 	}
-	if r.Backup == nil && slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool { return n.Health == nil }) {
-		cli.Row(w, "BACKUP", "unknown") // Each node has its own schedule.
-	} else {
-		cli.Row(w, "BACKUP", formatBackup(r.Backup, time.Now()))
-	}
+	cli.Row(w, "BACKUP", formatBackup(r.Backup, r.BackupUnknown(), time.Now()))
 	if a := r.Approvals; a != nil {
 		cli.Row(w, "APPROVALS", fmt.Sprintf("%d of %d approvers must sign", a.Required, a.Approvers))
 	}

@@ -256,24 +256,43 @@ func TestNewestBackup(t *testing.T) {
 		n.Health.Backup = b
 		r.Nodes = append(r.Nodes, n)
 	}
-	if got := formatBackup(r.Backup, testNow); got != "none scheduled" {
+	if got := formatBackup(r.Backup, false, testNow); got != "none scheduled" {
 		t.Errorf("%s", got)
 	}
 	r.Judge(testNow)
-	if got := formatBackup(r.Backup, testNow); got != "2027-01-15T06:00:00Z (2h0m0s ago), 2.0 MB" {
+	if got := formatBackup(r.Backup, false, testNow); got != "2027-01-15T06:00:00Z (2h0m0s ago), 2.0 MB" {
 		t.Errorf("%s", got)
 	}
 }
 
-func TestBackupOfAnUnreachableNodeIsUnknown(t *testing.T) {
-	for want, change := range map[string]func(*status.Node){
-		"none scheduled": nil,
-		"unknown":        func(n *status.Node) { n.Health, n.Error = nil, "refused" },
-	} {
+func TestBackupOfAnUnheardNodeIsUnknown(t *testing.T) {
+	printed := func(change func(*status.Node), members ...kms.Member) string {
 		var b strings.Builder
-		printReport(&b, judged(t, "", change))
-		if !strings.Contains(b.String(), "BACKUP\t"+want) {
-			t.Errorf("the backup is not reported as %q:\n%s", want, &b)
+		r := judged(t, "", change)
+		r.JudgeUnasked(members)
+		printReport(&b, r)
+		return b.String()
+	}
+	collected := func(backup *ceremony.BackupAnswer, reported bool) string {
+		var b strings.Builder
+		printClusterStatus(&b,
+			&kms.ClusterStatusAnswer{Backup: backup, Nodes: []kms.NodeStatus{{Reported: true}, {Reported: reported}}})
+		return b.String()
+	}
+	for name, tt := range map[string]struct{ got, want string }{
+		"all respond": {printed(nil, kms.Member{Name: "node-0"}), "none scheduled"},
+		"unreachable": {printed(func(n *status.Node) { n.Health, n.Error = nil, "refused" }), "unknown"},
+		"quarantined": {printed(func(n *status.Node) { n.Health.Reason = "quarantined" }), "unknown"},
+		"one address": {printed(func(n *status.Node) { n.Health.Members = 3 }), "unknown"},
+		"not queried": {printed(nil, kms.Member{Name: "node-1", Healthy: true}), "unknown"},
+		"all report":  {collected(nil, true), "none scheduled"},
+		"no report":   {collected(nil, false), "unknown"},
+		"none made":   {collected(&ceremony.BackupAnswer{}, false), "unknown"},
+		"no access":   {collected(&ceremony.BackupAnswer{Failure: "denied"}, true), "none found"},
+		"one made":    {collected(&ceremony.BackupAnswer{Made: &testNow}, false), "2027-01-15"},
+	} {
+		if !strings.Contains(tt.got, "BACKUP\t"+tt.want) {
+			t.Errorf("%s: the backup is not reported as %q:\n%s", name, tt.want, tt.got)
 		}
 	}
 }
