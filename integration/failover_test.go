@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -47,17 +48,28 @@ func startOutageWith(t *testing.T, options testcluster.Options, changes bool) *o
 }
 
 // wantText runs a command with the key shares, and checks its result and its output, wherever the lines break.
-func (r *rekeying) wantText(succeeds bool, command string, texts ...string) {
+func (r *rekeying) wantText(succeeds bool, command string, texts ...string) string {
 	r.t.Helper()
 	said, err := r.run("lockstep "+command, r.c.Shares[:3])
 	r.t.Log(said)
 	if (err == nil) != succeeds {
 		r.t.Fatalf("%s: %v", command, err)
 	}
+	said = strings.Join(strings.Fields(said), " ")
 	for _, text := range texts {
-		if !strings.Contains(strings.Join(strings.Fields(said), " "), text) {
+		if !strings.Contains(said, text) {
 			r.t.Fatalf("%s does not say %q", command, text)
 		}
+	}
+	return said
+}
+
+// wantAwaited checks that a command whose wait timed out lists n. It may list healthy nodes too, because a follower
+// lists every other member if the leader's response misses the deadline.
+func (r *rekeying) wantAwaited(n *testcluster.Node, said string) {
+	r.t.Helper()
+	if !regexp.MustCompile(`(leases expire|old state): (node-\d+, )*` + n.Name + `\b`).MatchString(said) {
+		r.t.Fatalf("%s is not listed as a node that may still serve", n.Name)
 	}
 }
 
@@ -228,19 +240,19 @@ func TestRestoreAfterRecovery(t *testing.T) {
 	waitForVoters(t, o.c, s.Nodes...)
 	before, after := filepath.Join(t.TempDir(), "before"), filepath.Join(t.TempDir(), "after")
 	o.wantText(true, "operator snapshot save "+before)
-	o.wantText(true, "operator snapshot merge --yes --repeat-revocations --wait-timeout 1s "+kept,
-		"leases expire: "+lost.Name)
+	o.wantAwaited(lost, o.wantText(true, "operator snapshot merge --yes --repeat-revocations --wait-timeout 1s "+kept))
 	o.wantText(true, "operator snapshot save "+after)
-	restore := func(backup, timeout, want string, reminds bool) {
+	restore := func(backup, timeout, want string, reminds bool) string {
 		t.Helper()
-		o.wantText(true, "operator snapshot restore --yes --wait-timeout "+timeout+" "+backup, want)
+		output := o.wantText(true, "operator snapshot restore --yes --wait-timeout "+timeout+" "+backup, want)
 		o.c.Unseal()
 		o.survivor.WaitServing()
 		if said, _ := o.run("lockstep doctor", nil); strings.Contains(said, "not merged yet") != reminds {
 			t.Errorf("after restoring %s: %s", backup, said)
 		}
+		return output
 	}
-	restore(after, "3s", "leases expire: "+lost.Name, false)
+	o.wantAwaited(lost, restore(after, "3s", "leases expire", false))
 	s.passed.Add(int64(3 * time.Minute)) // The replaced node's lease expires.
 	o.survivor.WaitServing()
 	// The timeout allows for a slow follower, but is shorter than a lease.
@@ -308,7 +320,7 @@ func TestLeaseOutlastsRestoreOfShorterBound(t *testing.T) {
 	}
 	s.passed.Add(int64(3 * time.Minute)) // The backup has the default bound of a minute.
 	rest[0].WaitServing()
-	r.wantText(false, "key disable "+key+" --wait all --wait-timeout 2s"+at, "old state: "+far.Name)
+	r.wantAwaited(far, r.wantText(false, "key disable "+key+" --wait all --wait-timeout 2s"+at))
 	check(t, roundTrip(background(t), key, far.Client(), far.Client()))
-	r.wantText(true, "operator snapshot restore --yes --wait-timeout 1s "+backup+at, "leases expire: "+far.Name)
+	r.wantAwaited(far, r.wantText(true, "operator snapshot restore --yes --wait-timeout 1s "+backup+at))
 }
