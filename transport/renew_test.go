@@ -80,9 +80,9 @@ func TestTry(t *testing.T) {
 		errors.Is(err, ErrUnreachable) {
 		t.Errorf("of another CA: %v", err)
 	}
-	if both := pool(n.ca, other); len(b.Untrusted(both, []string{"a"})) != 1 {
-		t.Error("a peer is believed that has no stream open")
-	}
+	wait.Until(t, "b notices that the temporary streams are closed", func() bool {
+		return len(b.Untrusted(pool(n.ca, other), []string{"a"})) == 1
+	})
 	b.Close()
 	if err := a.Try(timeoutContext(t), "b", n.cert("a")); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("nobody there: %v", err)
