@@ -108,9 +108,9 @@ var (
 			"full, revoke sessions with 'lockstep role revoke-sessions' or 'lockstep access-key deactivate', "+
 			"which do not use the list")
 	Suspensions = fixed("suspensions", 20_000, "suspensions", "account", Problem,
-		"lift suspensions that are no longer needed. Delete suspended users and roles. If a person is already "+
-			"blocked at the identity provider, run 'lockstep access resume'. A lifted suspension counts toward the "+
-			"limit for another 30 days")
+		"lift suspensions that are no longer needed: delete suspended users and roles, or run "+
+			"'lockstep access resume' for people whom their identity provider already blocks. A lifted suspension "+
+			"counts toward the limit for another 30 days")
 )
 
 // The cluster.

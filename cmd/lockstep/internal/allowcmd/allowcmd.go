@@ -106,9 +106,9 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 			return err
 		}
 		if !result.Changed && cmd.Flag("wait").Value.String() == "all" {
-			return errors.New("there was nothing to remove, so the command did not wait for any node. An earlier " +
-				"removal takes effect on every node within revocation_bound, or within a site's own bound if that is " +
-				"longer. " + result.Warning)
+			return errors.New("there was nothing to remove, so the command did not wait for any node. If the " +
+				"permission was removed earlier, that change applies on every node once both revocation_bound and " +
+				"each site's lease duration have elapsed. " + result.Warning)
 		}
 		if !a.WantsJSON() {
 			for _, warning := range result.Warnings {
