@@ -208,7 +208,7 @@ func SiteTolerance(all *kms.SitesAnswer) string {
 	if len(all.Unplaced) > 0 {
 		return "The quorum may depend on the nodes that have no site."
 	}
-	return "If all voters are healthy, the cluster tolerates the loss of any one site."
+	return "If all nodes are healthy, the cluster tolerates the loss of any one site."
 }
 
 // Span formats seconds in at most two units, such as 0.4s, 1m30s or 6d23h. It rounds down from a minute on.
