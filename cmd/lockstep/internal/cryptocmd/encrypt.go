@@ -72,8 +72,8 @@ For larger input, use 'lockstep file encrypt'.
 				return cli.UsageErrorf("--in and --plaintext-text cannot be used together")
 			}
 			if len(r.Plaintext) > maxPlaintextBytes || errors.Is(err, cli.ErrInputTooLarge) {
-				return fmt.Errorf("the input is too large: this command encrypts up to %d bytes (%d with the setting "+
-					"limits.max_plaintext_bytes); %s", maxMessageBytes, maxPlaintextBytes, useFileEncrypt)
+				return fmt.Errorf("the input is too large: this command encrypts up to %d bytes (at most %d if "+
+					"limits.max_plaintext_bytes is raised); %s", maxMessageBytes, maxPlaintextBytes, useFileEncrypt)
 			} else if err != nil {
 				return err
 			}

@@ -39,8 +39,8 @@ func (a commands) roleCreate() *cobra.Command {
 say what it may do. --issuer and --subject generate a trust policy that accepts
 the issuer's tokens for the specified subjects. The generated policy also
 requires the token's audience to be one of the OIDC provider's current client
-IDs. Client IDs that you add later are not accepted. For any other trust policy,
-use --trust.
+IDs. The role does not accept client IDs that you add to the provider later. For
+any other trust policy, use --trust.
 
 --claim-tag copies a claim into a session tag, which policies can use as
 ${aws:PrincipalTag/TAG}. Specify a nested claim with a JSON pointer. A login

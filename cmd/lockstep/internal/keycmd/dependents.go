@@ -14,7 +14,7 @@ const maxNamedSecrets = 20
 // dependentSecrets says which secrets are encrypted under a key, or returns "" if none is. It uses the caller's own
 // permission to list them, so it reveals nothing new.
 func dependentSecrets(ctx context.Context, c *client.Client, arn string) string {
-	const depend = "These secrets depend on the key, and cannot be read while it is pending import: "
+	const depend = "These secrets depend on the key, and cannot be read while the key is pending import: "
 	list := "'lockstep secret list --key " + arn[strings.LastIndex(arn, "/")+1:] + "'"
 	q := &kms.ListSecretsRequest{KeyID: arn, Limit: 1000}
 	var names []string
@@ -25,7 +25,8 @@ func dependentSecrets(ctx context.Context, c *client.Client, arn string) string 
 				"). Anyone who may list secrets and describe the key can run " + list + "."
 		}
 		if names = append(names, page.Names...); len(names) > maxNamedSecrets {
-			return depend + strings.Join(names[:maxNamedSecrets], ", ") + " and more. " + list + " lists all."
+			return depend + strings.Join(names[:maxNamedSecrets], ", ") + " and more. To list them all, run " +
+				list + "."
 		}
 	}
 	if len(names) == 0 {

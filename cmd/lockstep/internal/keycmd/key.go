@@ -151,7 +151,7 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 		cli.Row(w, "DECRYPTS", fmt.Sprintf("version %d and later", k.MinDecryptionVersion))
 	}
 	if k.KeyManager == kms.ManagerAWS {
-		cli.Row(w, "MANAGED BY", "the account's alias/aws name")
+		cli.Row(w, "MANAGED BY", "Lockstep, for an alias/aws/NAME alias")
 	}
 	if m := k.MultiRegionConfiguration; m != nil {
 		cli.Pairs(w, "MULTI-REGION", m.MultiRegionKeyType, "PRIMARY KEY", m.PrimaryKey.ARN)

@@ -83,9 +83,9 @@ func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.R
 	case all.SilentNodes > 0:
 		doubt = " (" + text.Count(all.SilentNodes, "node") + " did not respond)"
 	}
-	a.Remark(fmt.Sprintf("Warning: the kept certificate has no known use%s. If client %s still uses a revoked "+
-		"certificate, the client is locked out. Install the kept certificate, or register the old one again: "+
-		"'lockstep kmip client renew %[2]s --cert FILE --out DIR'.", doubt, entry.Name))
+	a.Remark(fmt.Sprintf("Warning: no record was found that the kept certificate has been used%s. If client %s still "+
+		"uses a revoked certificate, the client is locked out. Install the kept certificate, or register the old one "+
+		"again: 'lockstep kmip client renew %[2]s --cert FILE --out DIR'.", doubt, entry.Name))
 	return entry, nil
 }
 
@@ -107,7 +107,8 @@ func (a commands) listClients() *cobra.Command {
 				}
 			}
 			if all.SilentNodes > 0 {
-				a.Remark(text.Count(all.SilentNodes, "node") + " did not respond, so uses and refusals may be missing.")
+				a.Remark(text.Count(all.SilentNodes, "node") + " did not respond, so certificates may have been " +
+					"used or refused more recently than reported.")
 			}
 		})
 }

@@ -90,7 +90,8 @@ func printObjects(w io.Writer, objects []kms.ObjectEntry, silent int) {
 		cli.Row(w, cells[:len(headings)]...)
 	}
 	if silent > 0 {
-		fmt.Fprintf(w, "\n%s did not respond, so later fetches may be missing.\n", text.Count(silent, "node"))
+		fmt.Fprintf(w, "\n%s did not respond, so objects may have been fetched more recently than shown.\n",
+			text.Count(silent, "node"))
 	}
 }
 

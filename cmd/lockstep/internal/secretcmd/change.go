@@ -50,7 +50,8 @@ func (a commands) sayDropped(ctx context.Context, c *client.Client, r *kms.PutSe
 	if previous < 1 {
 		return
 	}
-	unknown := "Note: this version has only the given fields. The previous one %s, so dropped fields are not listed."
+	unknown := "Note: this version has only the given fields. The previous one %s, so the command " +
+		"cannot tell which fields, if any, were dropped."
 	if slices.Contains(put.Destroyed, previous) {
 		a.Remark(fmt.Sprintf(unknown, "is destroyed"))
 		return
