@@ -163,13 +163,14 @@ func checkConfig(out io.Writer, cfg config.Node) error {
 		fmt.Fprintf(out, "warning: %s\n", text)
 	}
 	if cfg.Dev {
-		fmt.Fprintln(out, "development node: the API speaks plain HTTP, on loopback only, and shows metrics without a token; 'lockstep dev' keeps the")
-		fmt.Fprintln(out, "unseal shares in a file beside the data; audit, lease, authorization and mutual TLS between nodes are as in production")
+		fmt.Fprintln(out, "development node: the API uses plain HTTP, on loopback only, and serves metrics without a\n"+
+			"token. 'lockstep dev' stores the key shares in a file next to the data.")
+		fmt.Fprintln(out, "Auditing, leases, authorization and mutual TLS between nodes work as in production.")
 	}
 	if cfg.AllowUnlockedMemory {
 		fmt.Fprintln(out, "warning: allow_unlocked_memory is set; key memory may be swapped to disk")
 	}
-	fmt.Fprintln(out, "not checked: the data directory, whether audit sinks accept records, ports,")
+	fmt.Fprintln(out, "not checked: the data directory, ports, whether audit sinks accept records,")
 	fmt.Fprintln(out, "and whether keys exist in a region that the regions setting omits")
 	return nil
 }

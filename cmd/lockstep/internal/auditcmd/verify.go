@@ -144,7 +144,7 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 		latest := slices.MaxFunc(anchors, func(a, b chain.Anchor) int { return a.Time.Compare(b.Time) })
 		fmt.Fprintf(w, "The audit log is complete up to the checkpoint (%s).\n", formatTime(latest.Time))
 	case !slices.ContainsFunc(r.Nodes, func(n verify.Node) bool { return !n.Complete }):
-		fmt.Fprintf(w, "These files are complete, but the checkpoint has %s for which no files were given.\n",
+		fmt.Fprintf(w, "These files are complete, but the checkpoint lists %s for which no files were given.\n",
 			text.Count(len(r.Absent), "other log"))
 	case len(r.Absent) > 0 || slices.ContainsFunc(r.Nodes, lacksRecords):
 		fmt.Fprintln(w, "The audit log is intact but incomplete.")

@@ -109,8 +109,8 @@ that this node knew to exist on any member. The cluster may have had later entri
 				if answer.Recovered {
 					cli.Row(w, "NEXT", "start and unseal this node. On the others, move the old data directories "+
 						"away and keep them, then start and unseal those nodes")
-					cli.Row(w, "THEN", a.Aim("'lockstep doctor', for directories to merge"))
-					cli.Row(w, "THEN", a.Aim("'lockstep operator snapshot release', for held deletions"))
+					cli.Row(w, "THEN", a.Aim("run 'lockstep doctor' to see which data directories to merge"))
+					cli.Row(w, "THEN", a.Aim("run 'lockstep operator snapshot release' to resume deletions"))
 					cli.Row(w, "THEN", "restart the Vault clients that log in: their tokens are no longer valid")
 				}
 			})

@@ -76,7 +76,7 @@ func printDeletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 		cli.Row(w, id, k.DeletedAt, describeRemainingCopies(k, unknown))
 	}
 	if s.Others > 0 {
-		fmt.Fprintf(w, "%d more were deleted before these.\n", s.Others)
+		fmt.Fprintf(w, "Earlier deletions not shown: %d.\n", s.Others)
 	}
 	fmt.Fprintln(w)
 	cli.Row(w, "NODE", "LOG SINCE", "SNAPSHOTS SINCE", "BACKUPS SINCE")
@@ -139,9 +139,9 @@ func describeRemainingCopies(k ceremony.DeletedKey, unknown int) string {
 // the key's material. It ends with advice on removing the material from those places.
 func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies) {
 	keyring := map[ceremony.KeyringState]string{
-		ceremony.KeyringPresent:  "still has the keys that encrypted this key",
-		ceremony.KeyringReplaced: "drops the keys that encrypted this key",
-		ceremony.KeyringGone:     "has dropped the keys that encrypted this key",
+		ceremony.KeyringPresent:  "still has the internal keys that encrypted this key",
+		ceremony.KeyringReplaced: "will drop the internal keys that encrypted this key",
+		ceremony.KeyringGone:     "has dropped the internal keys that encrypted this key",
 	}[k.Keyring]
 	if k.KeyringUntil != nil {
 		keyring += " on " + k.KeyringUntil.Format(time.DateOnly)

@@ -185,7 +185,7 @@ func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer, advice string) 
 	fmt.Fprint(w, advice)
 	for _, name := range answer.GivenUp {
 		if !slices.Contains(answer.Joined, name) {
-			fmt.Fprintf(w, "\nStart %[1]s with an empty data directory, or if its machine is gone:\n"+
+			fmt.Fprintf(w, "\nStart %[1]s with an empty data directory. If its machine is gone, run:\n"+
 				"  lockstep operator remove %[1]s\n", cli.Cell(name))
 		}
 	}

@@ -62,9 +62,10 @@ decrypts everything written later.`,
 				if len(r.Recipients) > 0 {
 					once = "'lockstep operator rekey status --share N' shows a share again."
 				}
-				fmt.Fprintf(w, "\n%s\nThe current shares stay valid until any %d of these %s the rekey.\nNext, each "+
-					"holder: lockstep operator rekey prove\nThen: lockstep operator rekey finish\n",
-					once, answer.Threshold, text.Plural(answer.Threshold, "finishes", "finish"))
+				fmt.Fprintf(w, "\n%s\nThe current shares stay valid until any %d of the new shares %s used\nto "+
+					"finish the rekey.\nNext, each holder: lockstep operator rekey prove\n"+
+					"Then: lockstep operator rekey finish\n",
+					once, answer.Threshold, text.Plural(answer.Threshold, "is", "are"))
 			})
 		},
 	}

@@ -78,7 +78,7 @@ func (s Store) Read(name string) (*Profile, error) {
 		return p, err
 	}
 	if _, err := os.Stat(filepath.Join(name, FileName)); err == nil {
-		return nil, fmt.Errorf("there is no profile %s: use ./%[1]s for the folder of that name", name)
+		return nil, fmt.Errorf("there is no profile %s: to use the folder with that name, specify ./%[1]s", name)
 	}
 	if names := s.Names(); len(names) > 0 {
 		return nil, fmt.Errorf("there is no profile %s; available profiles: %s", name, strings.Join(names, ", "))

@@ -78,8 +78,8 @@ Unset those two variables before you work with another cluster.
 func (p *plan) warnOfMissingHosts(w io.Writer) {
 	for _, n := range p.unknown {
 		for _, host := range p.missingHosts(n) {
-			fmt.Fprintf(w, "lockstep: other nodes' certificates have the name %s; if %s needs it too:\n  lockstep "+
-				"cert renew %s --host %s --ca %s\n", cli.Cell(host), n.name,
+			fmt.Fprintf(w, "lockstep: other nodes' certificates include the host name %s; if %s needs it too:\n"+
+				"  lockstep cert renew %s --host %s --ca %s\n", cli.Cell(host), n.name,
 				text.ShellWord(p.path(n.name, apiCertFile)), text.ShellWord(cli.Cell(host)),
 				text.ShellWord(p.path(operatorFolder)))
 		}
