@@ -216,8 +216,8 @@ func checkReplacement(current, next *x509.Certificate, host string, now time.Tim
 	missing := func(name string) bool { return next.VerifyHostname(strings.Replace(name, "*", "any", 1)) != nil }
 	if current.VerifyHostname(host) == nil && missing(host) || len(names) > 0 &&
 		!slices.ContainsFunc(names, func(name string) bool { return !missing(name) }) {
-		return fmt.Errorf("the certificate is not for %s, but the previous certificate was; restart the node to "+
-			"change its host names", strings.Join(names, ", "))
+		return fmt.Errorf("the new certificate does not cover all host names of the previous certificate (%s); "+
+			"restart the node to change its host names", strings.Join(names, ", "))
 	}
 	return nil
 }

@@ -153,7 +153,7 @@ func (n *node) link(r *record) bool {
 	case r.seq() > next:
 		n.addGap(r, next, prev)
 	case n.last == nil:
-		n.failAt(r, "the record was altered: the first record cannot link to another")
+		n.failAt(r, "the record was altered: the first record of a chain cannot link to an earlier record")
 		n.brokenAt = next
 	case n.isRewind(r):
 		n.rewind(r)

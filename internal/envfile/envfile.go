@@ -54,7 +54,7 @@ func Format(jsonObject []byte) ([]byte, error) {
 	for _, v := range vars {
 		if shellOwned.MatchString(v.Name) {
 			clear(file)
-			return nil, fmt.Errorf("the field %q is a variable that the shell sets itself", v.Name)
+			return nil, fmt.Errorf("the field %q has the name of a variable that the shell sets itself", v.Name)
 		}
 		file = fmt.Appendf(file, "export %s='%s'\n", v.Name, quoter.Replace(v.Value))
 	}

@@ -294,9 +294,9 @@ func (k *Keeper) checkSameCluster(m *archive.Manifest) error {
 	if bound == "" || bound == hex.EncodeToString(m.ClusterID[:]) {
 		return nil
 	}
-	return kms.Errorf(kms.CodeConflict, "This backup is from another cluster, so it cannot be merged, or restored "+
-		"over this cluster. To restore it on these machines, stop all nodes, move their data directories away, keep "+
-		"them, and start the nodes with empty directories.")
+	return kms.Errorf(kms.CodeConflict, "This backup is from another cluster, so it cannot be merged into this "+
+		"cluster or restored over it. To restore the backup on these machines, stop all nodes, move their data "+
+		"directories to a safe place, and start the nodes with empty directories.")
 }
 
 // previewRestore reports what restoring the backup would bring back and what would be lost.

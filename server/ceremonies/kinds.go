@@ -39,7 +39,7 @@ var kinds = map[ceremony.Kind]kind{
 
 var unknownKind = kind{checkShares: checkClusterShares, terms: func(s *submission) (ceremony.Terms, error) {
 	name := kms.Printable(string(s.q.Ceremony))
-	return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "There is no ceremony %s.", name)
+	return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "Unknown ceremony type %s.", name)
 }}
 
 func rekeyTerms(s *submission) (ceremony.Terms, error) {

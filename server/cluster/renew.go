@@ -81,5 +81,6 @@ func checkOffersSupported(v *fsm.View) error {
 		return nil
 	}
 	return rpc.Errorf(rpc.KindRefused, "%s, which would reject this node's new TLS key. Upgrade or remove each "+
-		"listed node. A renewed certificate with the same key is used at once", strings.Join(names, ", "))
+		"listed node. A renewed certificate that keeps the current key takes effect immediately",
+		strings.Join(names, ", "))
 }

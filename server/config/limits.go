@@ -17,7 +17,7 @@ type Limits struct {
 	MaxSecretValueBytes int `yaml:"max_secret_value_bytes" help:"maximum secret size in bytes, 32768 to 1048576"`
 
 	RequestsPerSecond int `yaml:"requests_per_second" help:"per-identity rate limit on this node; 0 disables it"`
-	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 allows one second of requests"`
+	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 means requests_per_second"`
 }
 
 // OfAccounts returns the limits that the gate enforces.

@@ -33,7 +33,7 @@ const (
 // The reasons for which a sponsor refuses. The applicant logs them after the sponsor's name.
 var (
 	errSealed  = errors.New("the peer is sealed itself")
-	errNoGrant = errors.New("the cluster has no such key for the node")
+	errNoGrant = errors.New("the cluster does not recognize the node's auto-unseal key")
 	errNotSeen = fmt.Errorf("the peer has not seen the node unsealed in the last %.0f minutes",
 		maxSightingAge.Minutes())
 	errWasSealed      = errors.New("the node was sealed while it ran")

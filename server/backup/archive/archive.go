@@ -243,7 +243,7 @@ func openFrame(r io.ReaderAt, size int64) (*File, error) {
 	length := int64(binary.BigEndian.Uint32(end[4:]))
 	at := size - trailerSize - length
 	if length > maxManifestSize || at < int64(len(magic)) {
-		return nil, fmt.Errorf("%w: its end is missing", ErrFile)
+		return nil, fmt.Errorf("%w: the end of the file is missing", ErrFile)
 	}
 	f := &File{Proof: make([]byte, length+sha256.Size), snapshot: io.NewSectionReader(r, int64(len(magic)), at-int64(len(magic)))}
 	if _, err := r.ReadAt(f.Proof, at); err != nil {

@@ -177,8 +177,8 @@ func AdmitCertificateKey(v *fsm.View, hash []byte, based int64) (*fsm.Txn, error
 	case keyKnown(v, hash):
 		return nil, nil
 	}
-	return nil, rpc.Errorf(rpc.KindNotFound, "no node that was removed had the key %s; to accept a node with a new "+
-		"certificate, run 'lockstep operator allow' with only the node's name", Fingerprint(hash))
+	return nil, rpc.Errorf(rpc.KindNotFound, "the key %s does not belong to a removed node; to accept a node with "+
+		"a new certificate, run 'lockstep operator allow' with only the node's name", Fingerprint(hash))
 }
 
 func keysWrite(v *fsm.View, name string, keys keysRecord) fsm.Write {
