@@ -82,7 +82,7 @@ func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal,
 					return p, nil
 				}
 				return nil, errUnmapped("The trust anchor " + a.ARN + " maps the client certificate to the role " +
-					m.Role + ", which does not exist or does not trust the anchor, or access is suspended.")
+					m.Role + ". Either that role does not exist or does not trust the anchor, or access is suspended.")
 			}
 		}
 	}

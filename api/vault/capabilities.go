@@ -149,7 +149,7 @@ func capabilitiesSelf(r *request) (*response, error) {
 	paths := slices.Concat(r.words("paths"), r.words("path"))
 	if len(paths) == 0 || len(paths) > maxCapabilityPaths ||
 		slices.ContainsFunc(paths, func(path string) bool { return len(path) > maxPath }) {
-		r.refuse("paths must have 1 to %d paths of at most %d bytes", maxCapabilityPaths, maxPath)
+		r.refuse("paths must be a list of 1 to %d paths, each at most %d bytes long", maxCapabilityPaths, maxPath)
 		paths = nil
 	}
 	targets, q := make([]target, len(paths)), &iam.Questions{}

@@ -128,7 +128,7 @@ func (f *fields) keyType() keyType {
 	case name == "hmac" && size >= 32 && size <= 512:
 		return keyType{name: name, spec: kms.HMAC256, size: size}
 	case slices.Contains(names, name):
-		f.refuse("key_size is for type hmac only, and must be 28, or from 32 to 512")
+		f.refuse("key_size applies only to type hmac; the size must be either 28 or a number from 32 to 512")
 	default:
 		f.refuse("type must be one of %s", strings.Join(slices.Compact(names), ", "))
 	}

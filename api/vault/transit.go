@@ -65,7 +65,7 @@ func (f *fields) parseVersioned(name string, e *base64.Encoding) crypto.Versione
 	number, encoded, parted := strings.Cut(rest, ":")
 	version, err := strconv.ParseUint(number, 10, 31)
 	if !prefixed || !parted || err != nil {
-		f.refuse("invalid %s: no prefix such as vault:v1:", name)
+		f.refuse("invalid %s: no prefix; the value must begin with a version, such as vault:v1:", name)
 	}
 	b, err := e.DecodeString(encoded)
 	if err != nil {

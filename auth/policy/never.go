@@ -45,7 +45,7 @@ func (l *linter) checkActionResources(actions, resources *jsonField) {
 			l.warn(v.offset, quote(v.text)+wrong)
 		case judged && !canMatchAnyType(v.text, all) && canMatchType(v.text, OnAliases) &&
 			!canMatchType(v.text, OnKeys):
-			l.warn(v.offset, "None of these actions is authorized against an alias: specify the key by its ARN, or "+
+			l.warn(v.offset, "An alias is not a valid resource for these actions: specify the key by its ARN, or "+
 				"use \"*\" and a condition on kms:RequestAlias or kms:ResourceAliases.")
 		default:
 			continue

@@ -87,8 +87,8 @@ func withClaimTags(r *gate.Request, i *catalog.Identity, claims *oidc.Claims, ow
 				claim)
 		}
 		if !isPlainName(value) {
-			return nil, errClaimTag("The role needs a plain name in the claim %s: a value of at most 256 bytes that "+
-				"is not a path or a pattern.", claim)
+			return nil, errClaimTag("The role requires the claim %s to be at most 256 bytes long. The value must "+
+				"not be a path or a pattern, or contain control or invalid characters.", claim)
 		}
 		tags[tag] = value
 	}

@@ -26,7 +26,7 @@ func revoke(r *gate.Request, s *auth.Session, answer any) (*gate.Change, error) 
 	}
 	remedy := "'lockstep role revoke-sessions " + cmp.Or(s.Role, "ROLE") + "' revokes all sessions of its role"
 	if s.OfKey != "" {
-		remedy = "'lockstep access-key deactivate' of " + s.OfKey + " revokes all sessions of that access key"
+		remedy = "running 'lockstep access-key deactivate' on " + s.OfKey + " revokes all sessions of that access key"
 	}
 	if err := r.View.RequireLevel(level.RevokedSessions); err != nil {
 		return nil, kms.Errorf(kms.CodeLevelNotTaken, "the token was not revoked; %s. %s", remedy,

@@ -194,7 +194,7 @@ func updateLogins(r *gate.Request, i *kms.Identity, q *kms.UpdateRoleRequest) er
 	case auth.IsAccessKeyID(l.RoleID):
 		return kms.Errorf(kms.CodeValidation, "A role ID must not have the format of an access key ID.")
 	case l.TokenTTL == 0 && (l.TokenMaxTTL > 0 || l.TokenPeriodic || l.TokenUses > 0):
-		return kms.Errorf(kms.CodeValidation, "The other token settings require token_ttl.")
+		return kms.Errorf(kms.CodeValidation, "token_max_ttl, token_periodic and token_uses require token_ttl.")
 	case l.TokenMaxTTL > 0 && l.TokenMaxTTL < l.TokenTTL:
 		return kms.Errorf(kms.CodeValidation, "token_max_ttl must not be less than token_ttl.")
 	}

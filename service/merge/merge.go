@@ -255,8 +255,8 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 func (m *merger) checkLevel(now *catalog.View) error {
 	if level := m.backup.State().Level(); level > now.State().Level() {
 		return kms.Errorf(kms.CodeLevelNotTaken,
-			"The backup uses data format level %d, which is above the cluster's level: see 'lockstep operator level'.",
-			level)
+			"The backup uses storage format level %d, which is above the cluster's level: see "+
+				"'lockstep operator level'.", level)
 	}
 	return nil
 }

@@ -330,7 +330,7 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 		}
 		if !r.View.Taken(level.UndoValues) {
 			return nil, kms.Errorf(kms.CodeInvalidState, "The mount %s/ holds secrets that are deleted but can still "+
-				"be undeleted. The mount can be disabled once the cluster is at level %d of the data format: see "+
+				"be undeleted. The mount can be disabled once the cluster is at storage format level %d: see "+
 				"'lockstep operator level'.",
 				q.Path, level.UndoValues.Level)
 		}

@@ -29,7 +29,8 @@ func encrypt(r *gate.Request, q *kms.ObjectCipherRequest) (any, error) {
 			return nil, err
 		}
 		if len(q.Data)+len(q.AAD)+len(q.IV) > maxEncrypted {
-			return nil, kms.Errorf(kms.CodeValidation, "Encrypt accepts at most %d bytes in total.", maxEncrypted)
+			return nil, kms.Errorf(kms.CodeValidation,
+				"Encrypt accepts at most %d bytes in total for the data, additional data and IV.", maxEncrypted)
 		}
 		if !q.GCM {
 			return encryptCBC(block, q)

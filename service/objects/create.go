@@ -54,8 +54,8 @@ func checkRoom(r *gate.Request, growth int) error {
 	if growth <= 0 || used+int64(growth) <= r.Limits().MaxSecretBytes {
 		return nil
 	}
-	return limits.SecretBytes.Errorf("The account's secrets and KMIP objects use %d bytes. Have an operator "+
-		"raise limits.max_secret_bytes_per_account.", used)
+	return limits.SecretBytes.Errorf("The account's secrets and KMIP objects use %d bytes, and this change would "+
+		"exceed the limit. Have an operator raise limits.max_secret_bytes_per_account.", used)
 }
 
 func add(r *gate.Request, o *kms.Object) (*gate.Change, error) {

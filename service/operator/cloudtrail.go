@@ -35,7 +35,7 @@ func (l *lookupQueues) lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailR
 		return nil, err
 	}
 	if silent > 0 { // CloudTrail's response has no field that could say that records are missing.
-		return nil, kms.Errorf(kms.CodeUnavailable, "The records of %d of the nodes cannot be read now. Each node "+
+		return nil, kms.Errorf(kms.CodeUnavailable, "The audit log cannot be read on %d of the nodes. Each node "+
 			"must be up and unsealed, and have an audit file; 'lockstep doctor' shows which nodes are affected. To "+
 			"search the remaining nodes, run 'lockstep audit search'.", silent).RetryIn(time.Second)
 	}

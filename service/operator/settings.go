@@ -69,7 +69,7 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 	}
 	if q.Name == kms.SettingAcknowledgeSites && value == "2" && r.Sites().Count() < 2 {
 		return nil, kms.Errorf(kms.CodeInvalidState, "The cluster has no second site that could acknowledge keys and "+
-			"secrets. First add nodes with a different site setting.")
+			"secrets. First add nodes whose site setting names another site.")
 	}
 	ref := r.View.IDs().Setting(q.Name)
 	c := &gate.Change{Event: "setting.changed"}
