@@ -213,6 +213,9 @@ func (d *cluster) bringUp(parent context.Context, out io.Writer) error {
 			return nil
 		}
 		if err := d.pause(ctx, 50*time.Millisecond); err != nil {
+			if died := d.firstExitError(); died != nil {
+				return died
+			}
 			return fmt.Errorf("the cluster did not become ready: %s", d.notReadyReasons())
 		}
 	}
