@@ -31,7 +31,7 @@ var templateFuncs = template.FuncMap{
 	"prose": splitCommands, "quote": text.ShellWord,
 	"relative": formatRelative, "seconds": formatSeconds, "short": arnResource, "words": humanize,
 	"folders": foldersOf, "secretPageOf": secretPageOf, "after": strings.TrimPrefix, "hasSuffix": strings.HasSuffix,
-	"size":   formatSize,
+	"size":   status.Size,
 	"behind": status.Behind, "siteNodes": status.SiteNodes, "siteState": status.SiteState,
 	"siteTolerance": status.SiteTolerance, "siteUp": status.SiteUp, "span": status.Span,
 	"backupUnknown": status.BackupUnknown,
@@ -93,13 +93,6 @@ func formatCount(n any) string {
 		digits = digits[:i] + "," + digits[i:]
 	}
 	return digits
-}
-
-func formatSize(bytes int64) string {
-	if bytes < 1e6 {
-		return fmt.Sprintf("%.0f kB", math.Ceil(float64(bytes)/1e3))
-	}
-	return fmt.Sprintf("%.1f MB", float64(bytes)/1e6)
 }
 
 func formatSeconds(s float64) string {

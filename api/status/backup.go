@@ -1,6 +1,8 @@
 package status
 
 import (
+	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -8,6 +10,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
+
+// Size formats the size of a backup. It rounds kilobytes up, so that a small backup never looks empty.
+func Size(bytes int64) string {
+	if bytes < 1e6 {
+		return fmt.Sprintf("%.0f kB", math.Ceil(float64(bytes)/1e3))
+	}
+	return fmt.Sprintf("%.1f MB", float64(bytes)/1e6)
+}
 
 // BackupUnknown reports whether no backup was found, but a member that did not report may have one. Each node has its
 // own schedule and destination.

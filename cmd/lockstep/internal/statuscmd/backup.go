@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -21,5 +22,6 @@ func formatBackup(b *ceremony.BackupAnswer, unknown bool, now time.Time) string 
 	case b.Made == nil:
 		return "none yet"
 	}
-	return fmt.Sprintf("%s (%s ago), %.1f MB", b.Made.Format(time.RFC3339), now.Sub(*b.Made).Truncate(time.Minute), float64(b.Bytes)/1e6)
+	age := now.Sub(*b.Made).Truncate(time.Minute)
+	return fmt.Sprintf("%s (%s ago), %s", b.Made.Format(time.RFC3339), age, status.Size(b.Bytes))
 }
