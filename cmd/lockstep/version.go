@@ -66,7 +66,7 @@ func printBuild(out io.Writer, b buildInfo) error {
 	cli.Pairs(w, "VERSION", b.Version, "COMMIT", b.Commit, "MODIFIED", modified, "GO", b.Go, "PLATFORM", b.Platform,
 		"FIPS MODE", b.FIPS, "FIPS MODULE", b.Module)
 	if b.Inferred {
-		cli.Pairs(w, "NOTE", "commit inferred from the checkout; build with -buildvcs=true to record it")
+		cli.Pairs(w, "NOTE", "commit inferred from the checkout; -buildvcs=true embeds it")
 	}
 	return w.Flush()
 }

@@ -60,7 +60,7 @@ var siteMetrics = []metricDef{
 		"Number of nodes that were excluded from the cluster by a failover and have not rejoined",
 		func(s kms.Site) int { return len(s.LeftBehind) }),
 	siteGauge("unmerged_nodes",
-		"Number of nodes that have unmerged data from before a failover",
+		"Number of nodes that a failover left behind and whose data has not been merged or abandoned",
 		func(s kms.Site) int { return len(s.Unmerged) }),
 	siteGauge("unfenced_nodes",
 		"Number of nodes that were excluded from the cluster by a failover and may not have learned of "+
