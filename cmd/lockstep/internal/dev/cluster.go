@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -42,6 +43,7 @@ type node struct {
 	stdin      *os.File      // write end of the child's standard input; closing it stops the child
 	done       chan struct{} // closed when the current process has been reaped
 	exitErr    error         // set if the last process exited unexpectedly
+	logStart   int64         // size of server.log when the last process started
 }
 
 // cluster is a running dev cluster.
@@ -207,6 +209,9 @@ func (d *cluster) start(i int) error {
 		return err
 	}
 	defer log.Close()
+	if n.logStart, err = log.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
 	r, w, err := os.Pipe()
 	if err != nil {
 		return err
@@ -286,14 +291,16 @@ func (d *cluster) firstExitError() error {
 	for _, n := range d.nodes {
 		if n.exitErr != nil {
 			return fmt.Errorf("%w; the end of its log:\n%s", n.exitErr,
-				lastLines(filepath.Join(n.dir, "server.log"), 5))
+				lastLines(filepath.Join(n.dir, "server.log"), n.logStart, 5))
 		}
 	}
 	return nil
 }
 
-func lastLines(path string, n int) string {
+// lastLines returns up to n of the lines that follow an offset in a file.
+func lastLines(path string, offset int64, n int) string {
 	raw, _ := os.ReadFile(path)
+	raw = raw[min(offset, int64(len(raw))):]
 	lines := strings.Split(strings.TrimSpace(string(raw)), "\n")
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
