@@ -22,6 +22,6 @@ func formatBackup(b *ceremony.BackupAnswer, unknown bool, now time.Time) string 
 	case b.Made == nil:
 		return "none yet"
 	}
-	age := now.Sub(*b.Made).Truncate(time.Minute)
+	age := now.Sub(*b.Made).Truncate(time.Second)
 	return fmt.Sprintf("%s (%s ago), %s", b.Made.Format(time.RFC3339), age, status.Size(b.Bytes))
 }
