@@ -162,10 +162,10 @@ func differences(k *keys.TransitKey, t keyType) (all []string) {
 		all = append(all, notConvergentWarning)
 	}
 	if k.KeySpec == kms.SymmetricDefault && t.name != kms.VaultAES256 {
-		add("the type %s is only a label: new ciphertexts use AES-256-GCM, each with its own derived key", t.name)
+		add("%s is only the key's label: new ciphertexts use AES-256-GCM, with a key derived for each one", t.name)
 	}
 	if made := typeOfSpec(k.KeySpec).size; t.size != made && len(k.MovedVersions) < len(k.Materials) {
-		add("key_size is only a label: versions created by Lockstep have %d bytes", made)
+		add("key_size is only the key's label: versions created by Lockstep have %d bytes", made)
 	}
 	if n := len(k.WaitingVersions); n > 0 {
 		add("version %d is stored, and will be used once the other sites have it", k.WaitingVersions[n-1])

@@ -56,7 +56,7 @@ func Verify(keys map[string]string, namespace string, statement []byte, armored 
 	}
 	// OpenSSH refuses trailing bytes, so it could not verify the audit record. Security keys put their counter there.
 	if len(s.Signature.Rest) > 0 && !strings.HasPrefix(s.PublicKey.Type(), "sk-") {
-		return "", "", errors.New("it has trailing bytes")
+		return "", "", errors.New("the signature has trailing bytes")
 	}
 	for name, key := range keys {
 		if key != Format(s.PublicKey) {

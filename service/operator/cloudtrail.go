@@ -35,9 +35,9 @@ func (l *lookupQueues) lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailR
 		return nil, err
 	}
 	if silent > 0 { // CloudTrail's response has no field that could say that records are missing.
-		return nil, kms.Errorf(kms.CodeUnavailable, "The audit log cannot be read on %d of the nodes. Each node "+
-			"must be up and unsealed, and have an audit file; 'lockstep doctor' shows which nodes are affected. To "+
-			"search the remaining nodes, run 'lockstep audit search'.", silent).RetryIn(time.Second)
+		return nil, kms.Errorf(kms.CodeUnavailable, "The audit log cannot currently be read on %d of the nodes. "+
+			"Each node must be up and unsealed, and have an audit file; 'lockstep doctor' shows which nodes are "+
+			"affected. To search the remaining nodes, run 'lockstep audit search'.", silent).RetryIn(time.Second)
 	}
 	hits, next := pageOfEvents(found, ask.Query.Limit)
 	for _, h := range hits {

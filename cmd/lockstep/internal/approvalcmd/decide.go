@@ -60,7 +60,7 @@ deletion.`,
 }
 
 func (d *decision) bind(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringVar(&d.keyFile, "key", "", "SSH private key `FILE`; for a public key or hardware security key, "+
+	cmd.Flags().StringVar(&d.keyFile, "key", "", "SSH key `FILE`; if it is a public key or a hardware security key, "+
 		"ssh-agent does the signing (default: an approver's key in ssh-agent)")
 	cli.Verbatim(cmd, "key")
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error { return d.run(cmd.Context(), ids) }

@@ -218,7 +218,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 	}
 }
 
-var errRestoreInterrupted = errors.New("interrupted. If 'lockstep status' shows sealed nodes, the backup is " +
+var errRestoreInterrupted = errors.New("interrupted. If 'lockstep status' shows sealed nodes, the backup was " +
 	"restored: do not repeat the restore. Run 'lockstep operator unseal --cluster' with the backup's shares, then " +
 	"'lockstep operator snapshot release'. 'lockstep operator destruction status' shows where the previous state " +
 	"is saved")

@@ -166,8 +166,8 @@ func (a commands) operatorCancelCollect() *cobra.Command {
 		Use: "cancel-collect COLLECTION_ID", Short: "Discard the key shares submitted with --collect",
 		Args: cli.Exactly("COLLECTION_ID"),
 		Long: `Discards the key shares submitted so far to a command that was run with --collect, such as
-'lockstep operator rekey'. That command prints the collection ID whenever a holder submits a share or passes
---preview. You do not need credentials to cancel a collection.`,
+'lockstep operator rekey'. Specify the collection ID that was printed when a share was submitted or previewed.
+You do not need credentials to cancel a collection.`,
 		Example: "  lockstep operator cancel-collect 5xq2mwn7hdlcbk3t4yafr6ejuz@node1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()

@@ -63,8 +63,8 @@ then lost permanently.`,
 				ask := &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true}
 				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
 				if kms.CodeOf(err) == kms.CodeSealed {
-					return 0, errors.New("the nodes at these addresses are sealed: send the command to the nodes " +
-						"that took over in the failover; the returning nodes do not need to be unsealed")
+					return 0, errors.New("the nodes at these addresses are sealed. Send the command to the nodes " +
+						"that took over in the failover. You do not need to unseal the nodes that are rejoining")
 				}
 				if err != nil {
 					return 0, err

@@ -24,7 +24,7 @@ var checks = []struct {
 }{
 	{name: "voters and fault tolerance", run: judgeMembers},
 	{name: "members that are missing from --addr", run: judgeUnasked, needsMembers: true, optional: true},
-	{name: "obsolete auto-unseal keys", run: judgeUnsealKeys, needsMembers: true},
+	{name: "auto-unseal keys that were left behind", run: judgeUnsealKeys, needsMembers: true},
 	{name: "whether the audit files can be read", run: judgeTrails, needsMembers: true},
 	{name: "unfinished rekeys", run: plain(judgeRekey), optional: true},
 	{name: "whether the key shares are still available", run: plain(judgeShares)},

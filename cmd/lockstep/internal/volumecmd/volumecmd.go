@@ -61,8 +61,8 @@ func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume
 	cmd.Args = cli.Exactly("DEVICE")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if a.name != "" && !validName().MatchString(a.name) {
-			return cli.UsageErrorf("--name can have at most 38 letters, digits, - and _, and must begin with a " +
-				"letter or digit")
+			return cli.UsageErrorf("--name must begin with a letter or digit, and can have at most 38 characters " +
+				"(letters, digits, hyphens and underscores)")
 		}
 		if err := errors.Join(a.CheckOutput(), platform.Harden()); err != nil {
 			return err
