@@ -44,7 +44,7 @@ type Node struct {
 	KeyStoreCertFile string `yaml:"key_store_cert_file" help:"PEM file of a client certificate for key stores"`
 	KeyStoreKeyFile  string `yaml:"key_store_key_file" help:"PEM private key for key_store_cert_file"`
 
-	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"also use HTTPS_PROXY for OIDC issuers and key stores"`
+	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"also use HTTPS_PROXY for OIDC and key stores"`
 
 	PeerListen string   `yaml:"peer_listen" help:"listen address for other nodes (Raft, RPC and gossip)"`
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port at which the other nodes reach this one"`
