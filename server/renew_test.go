@@ -36,7 +36,7 @@ func TestRefusedRenewals(t *testing.T) {
 		}, "not valid before"},
 		"another host": {func(ca *transport.CA, cfg config.Node) {
 			issueServer(t, ca, cfg.APITLS, "elsewhere.example", transport.Validity{})
-		}, "not for 127.0.0.1"},
+		}, "the previous certificate (127.0.0.1)"},
 		"half a file": {func(_ *transport.CA, cfg config.Node) { cutFile(t, cfg.APITLS.CertFile) }, "api_tls: "},
 		"half a chain": {func(ca *transport.CA, cfg config.Node) { halfChain(t, ca, cfg.APITLS) },
 			"incomplete PEM block"},

@@ -64,7 +64,7 @@ func (l *usageListing) keepUnused(since time.Time) {
 		case k.TrackedSince.IsZero():
 			l.Uncertain[k.KeyID] = "its usage record is unreadable"
 		case k.TrackedSince.After(since):
-			l.Uncertain[k.KeyID] = "the cluster was restored or recovered on " + k.TrackedSince.Format(time.DateOnly)
+			l.Uncertain[k.KeyID] = "restored or recovered on " + k.TrackedSince.Format(time.DateOnly)
 		case !known || spec.Asymmetric:
 			l.Uncertain[k.KeyID] = "its public key may be in use offline"
 		case strings.HasPrefix(k.KeyID, "mrk-"):
