@@ -467,6 +467,27 @@ func TestSealUnderLoad(t *testing.T) {
 	}
 }
 
+// Sealing drops the lease. A request that notices this reports the seal, because no connection was lost.
+func TestLeaseLostBySealing(t *testing.T) {
+	for holds := range 2 { // the number of checks that pass before the node is sealed
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, servicetest.Options{})
+			key := w.CreateKey(w.Alice)
+			var asked int
+			w.SetFaults(servicetest.Faults{Lease: func() error {
+				if asked++; asked <= holds {
+					return nil
+				}
+				go w.Catalog.Seal()
+				synctest.Wait()
+				return kms.Errorf(kms.CodeNoLease, "The node has not heard from the leader.")
+			}})
+			_, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+			servicetest.Want(t, "while sealing", err, kms.CodeSealed)
+		})
+	}
+}
+
 // A response that is not ready within sealing's grace period is not sent.
 func TestSealDropsLateAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -42,10 +43,19 @@ func (r *Request) finish(answer any, err error) (any, error) {
 	return answer, nil
 }
 
+// checkLease returns an error if the node has no lease. A sealed node gives up its lease, so in that case the error
+// names the seal, and not a lost connection.
+func (r *Request) checkLease() error {
+	if err := r.gate.Node.Lease(); err != nil {
+		return cmp.Or(r.pin.Sealing(), err)
+	}
+	return nil
+}
+
 // checkStillValid returns an error if the response may no longer be sent.
 func (r *Request) checkStillValid() error {
 	if r.leased {
-		if err := r.gate.Node.Lease(); err != nil {
+		if err := r.checkLease(); err != nil {
 			return err
 		}
 	}
