@@ -274,6 +274,11 @@ func TestOrdinaryRolesNeedNoRemark(t *testing.T) {
 		w.compare(name)
 	}
 
+	// Each server has issued its own secret ID. Whether the report finds that out depends on their clocks.
+	const secretIDs = "auth/approle/role/a/secret-id"
+	for _, accessor := range sideOf(w.cluster).do(t, "LIST", secretIDs, nil)["keys"].([]any) {
+		sideOf(w.cluster).do(t, "PUT", secretIDs+"-accessor/destroy", object{"secret_id_accessor": accessor})
+	}
 	w.bao.do(t, "PUT", "identity/group", object{"name": "auditors", "policies": "narrowed-1"})
 	sideOf(w.cluster).do(t, "PUT", "transit/keys/own", nil)
 	sideOf(w.cluster).do(t, "PUT", "secret/data/own", entryOf("ours"))
