@@ -342,8 +342,7 @@ var workMetrics = []metricDef{
 		each(func(s *State) []AccountUse { return s.Accounts }, func(a AccountUse) float64 { return a.Share },
 			func(a AccountUse) []string { return []string{a.Account, a.Limit} }), "account", "limit"),
 	gauge("limit_used_ratio",
-		"Highest usage of each limit by any one resource, as a fraction of the limit; omitted while this node is "+
-			"sealed.",
+		"Fraction of each limit that is used by the resource closest to that limit; omitted while this node is sealed.",
 		each(func(s *State) []limits.Use { return s.Limits }, limits.Use.Ratio,
 			func(u limits.Use) []string { return []string{u.Limit.Name, u.Limit.Code} }), "limit", "warning"),
 	gauge("keys",

@@ -41,7 +41,7 @@ func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit only your own key share; the operation runs when "+
 		"enough holders have submitted their shares")
 	cmd.Flags().BoolVar(&g.preview, "preview", false,
-		"preview the operation for --collect; your share is required, but does not count toward the threshold")
+		"show what --collect would do; you must enter your share, but it does not count toward the threshold")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
