@@ -40,6 +40,8 @@ type fake struct {
 	cert     *x509.Certificate
 	enter    chan struct{} // If set, Unseal sends on enter and then waits for leave.
 	leave    chan struct{}
+
+	refusing sync.Mutex // Refusals are concurrent, although the door serves one request at a time.
 }
 
 func (f *fake) Health() Health         { return f.health }
@@ -60,8 +62,16 @@ func (f *fake) Unseal(_ context.Context, who Caller, share string, cluster bool,
 }
 
 func (f *fake) Refuse(_ context.Context, who Caller, name string, err error) error {
+	f.refusing.Lock()
+	defer f.refusing.Unlock()
 	f.who, f.refused = who, append(f.refused, name)
 	return err
+}
+
+func (f *fake) count(door string, code kms.Code) {
+	f.refusing.Lock()
+	defer f.refusing.Unlock()
+	f.counted = append(f.counted, door+" "+string(code))
 }
 
 func (f *fake) Failover(_ context.Context, _ Caller, q *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error) {
@@ -99,7 +109,7 @@ func (f *fake) SealedMembers(_ context.Context, who Caller, chain []*x509.Certif
 // serve mounts the system door, followed by one route of the kind that the REST door has.
 func serve(f *fake, log io.Writer) http.Handler {
 	d := door.New(door.Config{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),
-		Index: func() (uint64, uint64) { return 1, 9 }, Refused: func(of string, code kms.Code) { f.counted = append(f.counted, of+" "+string(code)) }})
+		Index: func() (uint64, uint64) { return 1, 9 }, Refused: f.count})
 	r := d.Router()
 	New(Config{Node: f, Door: d, Concurrency: 1, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "lockstep_sealed 1\n") }),
 		MayScrape: func(bearer string) error { f.bearer = bearer; return f.err }}).Mount(r)
