@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/crypto"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -469,21 +470,30 @@ func TestSealUnderLoad(t *testing.T) {
 
 // Sealing drops the lease. A request that notices this reports the seal, because no connection was lost.
 func TestLeaseLostBySealing(t *testing.T) {
-	for holds := range 2 { // the number of checks that pass before the node is sealed
+	encrypt := func(w *world, key string) (any, error) {
+		return w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	}
+	health := func(w *world, _ string) (any, error) {
+		return w.Do(w.Alice, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{})
+	}
+	for name, row := range map[string]struct {
+		holds int // the number of checks that pass before the node is sealed
+		call  func(*world, string) (any, error)
+	}{"before encrypting": {0, encrypt}, "after encrypting": {1, encrypt}, "XKS health check": {0, health}} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
 			key := w.CreateKey(w.Alice)
 			var asked int
 			w.SetFaults(servicetest.Faults{Lease: func() error {
-				if asked++; asked <= holds {
+				if asked++; asked <= row.holds {
 					return nil
 				}
 				go w.Catalog.Seal()
 				synctest.Wait()
 				return kms.Errorf(kms.CodeNoLease, "The node has not heard from the leader.")
 			}})
-			_, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
-			servicetest.Want(t, "while sealing", err, kms.CodeSealed)
+			_, err := row.call(w, key)
+			servicetest.Want(t, name, err, kms.CodeSealed)
 		})
 	}
 }

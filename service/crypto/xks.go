@@ -282,7 +282,7 @@ func xksDecrypt(r *gate.Request, q *XKSDecryptRequest) (any, error) {
 // xksHealth serves a health check. It checks that the node holds its lease, and then encrypts and decrypts a test
 // message. It uses a throwaway key, because a user's key would be recorded as used.
 func xksHealth(r *gate.Request, _ *XKSHealthRequest) (any, error) {
-	if err := r.Node.Lease(); err != nil {
+	if err := r.CheckLease(); err != nil {
 		return nil, err
 	}
 	plain, err := material.Generate(kms.SymmetricDefault)

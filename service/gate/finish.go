@@ -43,9 +43,9 @@ func (r *Request) finish(answer any, err error) (any, error) {
 	return answer, nil
 }
 
-// checkLease returns an error if the node has no lease. A sealed node gives up its lease, so in that case the error
+// CheckLease returns an error if the node has no lease. A sealed node gives up its lease, so in that case the error
 // names the seal, and not a lost connection.
-func (r *Request) checkLease() error {
+func (r *Request) CheckLease() error {
 	if err := r.gate.Node.Lease(); err != nil {
 		return cmp.Or(r.pin.Sealing(), err)
 	}
@@ -55,7 +55,7 @@ func (r *Request) checkLease() error {
 // checkStillValid returns an error if the response may no longer be sent.
 func (r *Request) checkStillValid() error {
 	if r.leased {
-		if err := r.checkLease(); err != nil {
+		if err := r.CheckLease(); err != nil {
 			return err
 		}
 	}

@@ -34,7 +34,7 @@ func (r *Request) run(ctx context.Context) (any, error) {
 		err = r.confirmOrLease(ctx)
 	case r.Op.Crypto, r.Call.AllowStale, r.handler.whileCutOff && r.IsCutOff():
 		r.leased = true
-		if err = r.checkLease(); err == nil {
+		if err = r.CheckLease(); err == nil {
 			r.refreshView() // A valid lease proves only that the latest view is recent enough, so switch to it.
 		}
 	default:
