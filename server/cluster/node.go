@@ -56,6 +56,7 @@ type Node struct {
 	replays      *rpc.Coalescer[*fsm.View]   // runs replayLog for concurrent callers
 	replayed     atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
 	survivorIDs  atomic.Pointer[[]string]    // the survivors of the failover that this process began
+	offeredTerm  atomic.Uint64               // see leftBehindTerm
 	siteMissed   atomic.Bool                 // pollAnswer.MissesSite of the last poll
 
 	lease          *lease.Lease

@@ -18,12 +18,23 @@ func (n *Node) LeftBehindState(ctx context.Context) (*fsm.View, membership.Reach
 	if began, latest := n.id.cfg.Dir.Epochs(); latest <= began {
 		return nil, membership.Reach{}, nil
 	}
-	term := n.raft.Position().LastTerm
+	term := n.leftBehindTerm()
 	v, err := n.replays.Ask(ctx)
 	if err != nil {
 		return nil, membership.Reach{}, err
 	}
 	return v, membership.Reach{Epoch: v.Epoch(), Term: term, Index: v.Index()}, nil
+}
+
+// leftBehindTerm returns the term of the log's last entry. A sole voter needs no connection to elect itself, which
+// appends an empty entry in a new term. That must not look like a change of its data, so it repeats its first result.
+func (n *Node) leftBehindTerm() uint64 {
+	term := n.raft.Position().LastTerm
+	if voters := n.raft.Voters(); len(voters) != 1 || string(voters[0].ID) != n.nodeID {
+		return term
+	}
+	n.offeredTerm.CompareAndSwap(0, term)
+	return n.offeredTerm.Load()
 }
 
 // CheckRejoiner returns an error unless the peer is in the latest epoch, and could have joined the cluster as v has it.

@@ -50,8 +50,8 @@ func (n *Node) Status() Status {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}
 	// A node that cannot write its log does not act as the leader, even if Raft, which may be stuck in a write, still
-	// says that it leads.
-	if s.DiskTrouble != "" {
+	// says that it leads. Nor does a sole voter that the cluster has left behind.
+	if s.DiskTrouble != "" || n.raft.Withdrawn() {
 		s.Leader = false
 	}
 	if s.LeaderName == n.name && !s.Leader {

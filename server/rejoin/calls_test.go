@@ -57,7 +57,7 @@ func leftBehind(t *testing.T) (*Node, membership.Reach) {
 	check(t, err)
 	check(t, n.Dir.SetEpochs(fsm.FirstEpoch, fsm.FirstEpoch+1))
 	stop()
-	n, _ = startNode(t, n.Dir.Path()) // After the restart, its log no longer grows.
+	n, _ = startNode(t, n.Dir.Path()) // After the restart, it logs no more commands.
 	_, reach, err := n.Cluster.LeftBehindState(t.Context())
 	check(t, err)
 	return n, reach
@@ -93,6 +93,17 @@ func TestOnlyTheStateThatWasReadIsSetAside(t *testing.T) {
 	if !restarted {
 		t.Error("the node kept the state that was read")
 	}
+}
+
+func TestSoleVoterElectsItselfDuringRejoin(t *testing.T) {
+	t.Parallel()
+	n, r := leftBehind(t)
+	wait.Until(t, "the node has elected itself", func() bool { return n.Cluster.Status().Lag >= 0 })
+	if s := n.Cluster.Status(); s.Leader || s.LeaderName != "" {
+		t.Errorf("a node that was left behind reports a leader: %+v", s)
+	}
+	n.Restart = func() {}
+	check(t, setAside(t, n, n.Dir.NodeID(), r))
 }
 
 func TestCurrentStateIsNeitherSentNorSetAside(t *testing.T) {

@@ -234,11 +234,15 @@ func (n *Node) Close() error {
 	}
 }
 
-// Withdraw withdraws this node from Raft until the process exits. The node no longer votes, leads or follows.
+// Withdraw disconnects this node from Raft until the process exits. A sole voter can still lead, so the caller must
+// also refuse proposals.
 func (n *Node) Withdraw() {
 	n.withdrawn.Store(true)
 	n.cfg.Transport.CutRaft(true)
 }
+
+// Withdrawn reports whether Withdraw was called.
+func (n *Node) Withdrawn() bool { return n.withdrawn.Load() }
 
 // onTrouble is called by the log store. If writes hang or have failed, the node disconnects from Raft, so that the
 // others can elect a leader. If disk space is merely low, the node stays connected but rejects proposals.
