@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
@@ -82,6 +83,52 @@ func TestOldSiteRunsBeforeTheLinkIsBack(t *testing.T) {
 	}
 	r.says("operator site status", true, old.Name+" was left behind", "b leads", "site rejoin")
 	r.says("doctor", false, old.Name+" was left behind", "b leads")
+}
+
+// An operator who asks only a node that was left behind is sent to the site that took over.
+func TestAdviceAtTheOldSite(t *testing.T) {
+	t.Parallel()
+	r := startSites(t, "aaB", testcluster.Options{})
+	o := &outage{rekeying: r}
+	old, b := r.c.Nodes[:2], r.c.Nodes[2]
+	r.wantText(true, "key enable "+createKey(t, b.Client(), "both have it")+" --wait all")
+	r.c.Stop()
+	b.Start()
+	o.awaitReason("sealed", b)
+	r.wantText(true, "operator site failover b --yes")
+	b.Unseal()
+	b.WaitServing()
+	old[0].Start()
+	o.awaitReason("quarantined", old[0])
+
+	const rejoin = "operator site rejoin a --addr "
+	if said := r.wantText(false, "doctor --addr "+old[0].APIAddr, rejoin+"URL"); strings.Contains(said, rejoin+"http") {
+		t.Error("doctor sends the rejoin to the node that was left behind")
+	}
+	_, err := old[0].Client().Unseal(background(t), client.UnsealRequest{Share: kms.SensitiveString(r.c.Shares[0])})
+	if kms.CodeOf(err) != kms.CodeUnavailable || !strings.Contains(err.Error(), rejoin+"URL") {
+		t.Errorf("unsealing does not advise a rejoin: %v", err)
+	}
+	reminds := func() bool {
+		check(t, old[0].Stop())
+		said, _ := r.run("lockstep doctor -o json --data-dir "+old[0].DataDir(), nil) // It fails on a nearly full disk.
+		if !strings.Contains(said, `"findings"`) {
+			t.Fatalf("doctor did not check the directory: %s", said)
+		}
+		return strings.Contains(said, "directory_left_behind")
+	}
+	if !reminds() {
+		t.Error("doctor does not report that the data directory was left behind")
+	}
+
+	for _, n := range old {
+		n.Start()
+	}
+	o.awaitReason("quarantined", old...)
+	r.wantText(true, rejoin+b.APIAddr+" --yes")
+	if reminds() {
+		t.Error("doctor reports the data directory of a node that has rejoined")
+	}
 }
 
 func TestNewClusterKnowsItsSites(t *testing.T) {

@@ -127,6 +127,9 @@ func (n *node) initialized(revision uint64) bool { return revision > 0 || n.dir.
 
 // errNoSealConfig returns the error that explains why the node has no seal configuration.
 func (n *node) errNoSealConfig() error {
+	if why := n.cluster.Status().Quarantined; why != "" && n.initialized(0) {
+		return kms.Errorf(kms.CodeUnavailable, "This node is quarantined: %s.", why)
+	}
 	if n.initialized(0) && n.cfg.Site != "" {
 		return kms.Errorf(kms.CodeUnavailable, "This node can be unsealed once it reaches a leader. If the voting "+
 			"site is lost, see 'lockstep operator site failover --help'.")

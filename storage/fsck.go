@@ -84,6 +84,7 @@ type FsckOptions struct {
 // Report holds the findings of Fsck. Problems is empty if the directory is intact.
 type Report struct {
 	NodeID, ClusterID string
+	LeftBehind        bool   // the node has learned that the cluster continued without this directory
 	First, Last       uint64 // first and last index in the log; 0 if it is empty
 	LastTerm          uint64 // term of the last intact entry
 	Entries           int    // number of intact entries in the log
@@ -122,7 +123,9 @@ func Fsck(dir string, o FsckOptions) (Report, error) {
 	var r Report
 	n, err := loadNode(dir)
 	if err == nil {
-		_, err = loadEpochs(dir, n)
+		var e epochs
+		e, err = loadEpochs(dir, n)
+		r.LeftBehind = e.Newest > e.Began
 	}
 	r.addProblem(err)
 	r.NodeID, r.ClusterID = n.NodeID, n.ClusterID

@@ -77,7 +77,12 @@ var Advice = map[string]string{
 	"superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice +
 		". After a restore into empty nodes, stop {} instead, keep the data directories, and run " +
 		"'lockstep operator snapshot merge DIR'",
-	"quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise follow the node's message",
+	// The command names --addr, because the address in use may be that of the quarantined node.
+	"quarantined": "if a failover left nodes behind, keep them running with their data directories. Once the link " +
+		"is back, run '" + rejoinAnySite + " --addr URL', where URL is the address of a node that took over. Then " +
+		"unseal the rejoined nodes. If there was no failover, follow the node's message",
+	"directory_left_behind": "keep the directory until its changes are merged, because it may hold the only copy " +
+		"of some keys. Follow the steps for a quarantined node in docs/operations/troubleshooting.md",
 	"site_empty": "start the other nodes and restore the link to them. If another site has the cluster's keys, this " +
 		"node then joins automatically: do not initialize a new cluster",
 	"site_alone": "if another site has the cluster's keys, add its nodes to the peers setting at this site, and " +

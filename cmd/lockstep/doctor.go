@@ -117,6 +117,11 @@ func checkDataDir(d *statuscmd.Diagnosis, dir string) error {
 	for _, p := range r.Problems {
 		d.Findings = append(d.Findings, kms.Finding{Check: "data", Text: p, Advice: offline.DamageAdvice})
 	}
+	if r.LeftBehind { // Only a reminder, because the directory does not record whether it has been merged.
+		const check = "directory_left_behind"
+		d.Reminders = append(d.Reminders, kms.Finding{Check: check, Advice: status.Advice[check],
+			Text: "the cluster continued without this data directory after a failover, recovery or restore"})
+	}
 	free, size, err := offline.Space(dir)
 	if err == nil && status.LowSpace(float64(free), float64(size)) {
 		addFinding(d, "space", fmt.Sprintf("only %.1f GB of space is free for the data directory", float64(free)/1e9))
