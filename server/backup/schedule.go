@@ -167,6 +167,9 @@ func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
 	if now.Before(s.listedAt) { // The clock was set back.
 		s.listedAt, s.nextAttempt, s.waitingSince = time.Time{}, time.Time{}, time.Time{}
 	}
+	if leads && !s.waitingSince.IsZero() { // This node has become the leader that it was waiting for.
+		s.nextAttempt, s.waitingSince = time.Time{}, time.Time{}
+	}
 	if now.Before(s.nextAttempt) || s.hasCurrent(own) || !may && now.Sub(s.listedAt) < relistInterval &&
 		own.SameHistory(s.listedFor) {
 		return

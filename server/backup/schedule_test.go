@@ -58,17 +58,18 @@ func keeper(t *testing.T, name string) *Keeper {
 type node struct {
 	*Schedule
 	may   atomic.Bool
-	leads bool
+	leads atomic.Bool
 	told  []string
 	stop  context.CancelFunc
 }
 
 func newNode(t *testing.T, name string, where store.Store, leads bool) *node {
-	n := &node{leads: leads}
+	n := &node{}
+	n.leads.Store(leads)
 	n.may.Store(true)
 	n.Schedule = &Schedule{Keeper: keeper(t, name), Store: where, Every: 24 * time.Hour, Retain: 72 * time.Hour,
 		Logger:    slog.New(slog.DiscardHandler),
-		MayBackUp: func() (bool, bool) { return n.may.Load(), n.leads },
+		MayBackUp: func() (bool, bool) { return n.may.Load(), n.leads.Load() },
 		OnEvent:   func(event, file string) { n.told = append(n.told, event+" "+file) }}
 	return n
 }
@@ -354,5 +355,19 @@ func TestFailures(t *testing.T) {
 			t.Errorf("two days after the repair there is %q", got)
 		}
 		n.stop()
+	})
+}
+
+// A follower that is waiting for the leader's backup stops waiting when it becomes the leader.
+func TestNewLeaderDoesNotWaitForItself(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "a", store.Directory{Path: dir}, false)
+		n.start(t)
+		pass(time.Minute)
+		same(t, made(t, dir))
+		n.leads.Store(true)
+		pass(checkInterval)
+		same(t, made(t, dir), "01 00:01 a")
 	})
 }
