@@ -41,13 +41,15 @@ type fake struct {
 	enter    chan struct{} // If set, Unseal sends on enter and then waits for leave.
 	leave    chan struct{}
 
-	refusing sync.Mutex // Refusals are concurrent, although the door serves one request at a time.
+	mu sync.Mutex // held by the methods that tests call concurrently
 }
 
 func (f *fake) Health() Health         { return f.health }
 func (f *fake) SealStatus() SealStatus { return f.status }
 
 func (f *fake) Init(_ context.Context, who Caller, r *InitRequest) (*InitAnswer, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.who, f.init = who, r
 	return &InitAnswer{Shares: []kms.SensitiveString{"s1", "s2"}, AccessKeyID: "AKIA", SecretAccessKey: "secret"}, f.err
 }
@@ -57,20 +59,22 @@ func (f *fake) Unseal(_ context.Context, who Caller, share string, cluster bool,
 		f.enter <- struct{}{}
 		<-f.leave
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.who, f.share, f.cluster, f.attempt = who, share, cluster, attempt
 	return &UnsealAnswer{SealStatus: f.status, AttemptID: "id-of-the-attempt"}, f.err
 }
 
 func (f *fake) Refuse(_ context.Context, who Caller, name string, err error) error {
-	f.refusing.Lock()
-	defer f.refusing.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.who, f.refused = who, append(f.refused, name)
 	return err
 }
 
 func (f *fake) count(door string, code kms.Code) {
-	f.refusing.Lock()
-	defer f.refusing.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.counted = append(f.counted, door+" "+string(code))
 }
 
