@@ -168,7 +168,8 @@ func TestFreshClusterCollectsTheSharesOfABackup(t *testing.T) {
 	(&holders{t: t, c: c}).collect("operator snapshot restore "+backup, was.Shares[:3], "restored")
 }
 
-// awaitMembership waits until every node of a cluster without keys knows all members. Shares pass only between those.
+// awaitMembership waits until every node of a cluster without keys knows all members, and has confirmed that list with
+// the leader. Until then, a node reports a negative lag and exchanges no shares.
 func awaitMembership(c *testcluster.Cluster) {
 	c.Eventually(30*time.Second, "all members at all nodes", func(ctx context.Context) error {
 		joined := 0
@@ -183,7 +184,7 @@ func awaitMembership(c *testcluster.Cluster) {
 				return err
 			}
 			indexes[h.AppliedIndex] = true
-			if joined < len(c.Nodes) || len(indexes) > 1 || h.LagSeconds == 0 {
+			if joined < len(c.Nodes) || len(indexes) > 1 || h.LagSeconds < 0 {
 				return fmt.Errorf("%d have joined, and %s has %+v", joined, n.Name, h)
 			}
 		}
