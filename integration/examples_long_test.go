@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -127,9 +128,7 @@ func TestJavaAndNodeExamples(t *testing.T) {
 	check(t, err)
 	for program, file := range map[string]string{"java": "EncryptField.java", "node": "encrypt-field.mjs"} {
 		t.Run(program, func(t *testing.T) {
-			if _, err := exec.LookPath(program); err != nil && os.Getenv("CI") == "" {
-				t.Skipf("%v (apt-get install default-jdk-headless nodejs)", err)
-			}
+			need.Program(t, program)
 			run := func(variables ...string) (string, error) {
 				cmd := exec.CommandContext(t.Context(), program, "../examples/"+file)
 				cmd.Env = append(append(environment(c), "LOCKSTEP_CACERT="+c.CACert()), variables...)
@@ -160,10 +159,6 @@ func python(t *testing.T) string {
 			return path
 		}
 	}
-	const remedy = "no Python here has boto3 and cryptography (apt-get install python3-boto3 python3-cryptography)"
-	if os.Getenv("CI") != "" {
-		t.Fatal(remedy)
-	}
-	t.Skip(remedy)
+	need.Missing(t, "no Python here has boto3 and cryptography (apt-get install python3-boto3 python3-cryptography)")
 	return ""
 }

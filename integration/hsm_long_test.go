@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
@@ -35,9 +36,7 @@ type hsmPage struct {
 
 func newHSMPage(t *testing.T, needs ...string) hsmPage {
 	for _, program := range needs {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
+		need.Program(t, program)
 	}
 	h := hsmPage{&rekeying{t: t}, t.TempDir()}
 	check(t, os.Chmod(h.dir, 0o700))

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // killAtEachWrite runs a command repeatedly, each time in a fresh copy of dir, and kills it just before a system call
@@ -18,10 +19,7 @@ import (
 func killAtEachWrite(t *testing.T, dir string, command []string, afterwards func(dir, step string)) {
 	t.Helper()
 	if err := exec.Command("strace", "-o", os.DevNull, "true").Run(); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal("strace(1) is not here or may not trace: ", err)
-		}
-		t.Skip("strace(1) is not here or may not trace: ", err)
+		need.Missing(t, "strace(1) is not here or may not trace: %v", err)
 	}
 	kills := 0
 	for _, call := range []string{"openat", "write", "pwrite64", "ftruncate", "fsync", "fdatasync", "mkdirat", "renameat", "unlinkat"} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -17,9 +18,7 @@ import (
 // leaves the same records.
 func TestCheckingForLostChangesByThePage(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("jq"); err != nil && os.Getenv("CI") == "" {
-		t.Skip("jq is not installed")
-	}
+	need.Program(t, "jq")
 	const page, section = "../CHANGELOG.md", "1.4.0 (release 4) - 2026-12-30"
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	twoLeaders := func(ctx context.Context, env ...string) (string, error) {

@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -35,20 +36,6 @@ const (
 	dashboards = "../deploy/grafana/*.json"
 	metricsDoc = "../docs/reference/metrics.md"
 )
-
-// tool returns the path of a program that Debian packages. If the program is missing, the test is skipped, except in
-// CI.
-func tool(t *testing.T, name string) string {
-	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatalf("%s is missing; Debian's package prometheus has it", name)
-		}
-		t.Skipf("%s is missing; Debian's package prometheus has it", name)
-	}
-	return path
-}
 
 // generateTraffic causes one of each event that the metrics count: a use of a key, a use refused because the key is
 // pending deletion, an unauthenticated request and a malformed request. It repeats the use so that rates are not zero.
@@ -371,7 +358,7 @@ func checkTable(t *testing.T, all map[string]*dto.MetricFamily) {
 
 func TestPromtoolAcceptsTheMetrics(t *testing.T) {
 	t.Parallel()
-	promtool := tool(t, "promtool")
+	promtool := need.Program(t, "promtool")
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	generateTraffic(t, c)
 	cmd := exec.Command(promtool, "check", "metrics")
@@ -452,7 +439,7 @@ func TestAlerts(t *testing.T) {
 // runPromtool runs promtool in the directory of the rules.
 func runPromtool(t *testing.T, args ...string) {
 	t.Helper()
-	cmd := exec.Command(tool(t, "promtool"), args...)
+	cmd := exec.Command(need.Program(t, "promtool"), args...)
 	cmd.Dir = filepath.Dir(rulesFile)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
@@ -29,13 +30,7 @@ type mover struct {
 func newMover(t *testing.T, pageName string, programs ...string) *mover {
 	t.Helper()
 	for _, name := range programs {
-		if _, err := exec.LookPath(name); err != nil {
-			remedy := name + " is not installed (apt-get install awscli jq xxd)"
-			if os.Getenv("CI") != "" {
-				t.Fatal(remedy)
-			}
-			t.Skip(remedy)
-		}
+		need.Program(t, name)
 	}
 	page, err := os.ReadFile("../docs/integrations/" + pageName)
 	check(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
@@ -126,9 +127,7 @@ func TestSecretsInApplications(t *testing.T) {
 }
 
 func (p secretsPage) verifyUnit(t *testing.T) {
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "systemd-analyze")
 	p.write(t, "shop.service", p.blocks["systemd"][2])
 	out := p.run(t, "chmod 644 shop.service; systemd-analyze verify ./shop.service", "")
 	if strings.Contains(out, "shop.service") {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -31,7 +32,7 @@ type prometheus struct {
 // startPrometheus starts Debian's Prometheus with the rules of deploy/. It scrapes the nodes at addrs every second.
 func startPrometheus(t *testing.T, addrs []string, flags ...string) prometheus {
 	t.Helper()
-	binary, dir := tool(t, "prometheus"), t.TempDir()
+	binary, dir := need.Program(t, "prometheus"), t.TempDir()
 	rules, err := filepath.Abs(rulesFile)
 	if err != nil {
 		t.Fatal(err)

@@ -26,6 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -76,7 +77,7 @@ func TestLoadBalancers(t *testing.T) {
 	for name, p := range proxies {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			program := tool(t, name)
+			program := need.Program(t, name)
 			c := testcluster.Start(t, testcluster.Options{TLS: true, Stopped: true})
 			for _, n := range c.Nodes {
 				certify(t, c, n.Name, filepath.Join(n.Dir, "node.pem"), filepath.Join(n.Dir, "node-key.pem"))

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -25,7 +26,7 @@ import (
 // The node restarts during the first outage.
 func TestRsyslog(t *testing.T) {
 	if found, _ := filepath.Glob("/usr/lib/*/rsyslog/lmnsd_gtls.so"); len(found) == 0 {
-		t.Skip("rsyslog and rsyslog-gnutls are not installed")
+		need.Missing(t, "rsyslog and rsyslog-gnutls are not installed")
 	}
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Processes: true, Stopped: true})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // TestTutorial runs the sh blocks of docs/tutorial.md in one shell against 'lockstep dev'. A line that ends in
@@ -18,9 +19,7 @@ import (
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"aws", "curl", "jq"} {
-		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") == "" {
-			t.Skip(name + " is not installed (apt-get install awscli curl jq)")
-		}
+		need.Program(t, name)
 	}
 	page, err := os.ReadFile("../docs/tutorial.md")
 	check(t, err)

@@ -25,6 +25,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -521,13 +522,7 @@ func (x *xks) records(t *testing.T) {
 
 // curl signs requests as AWS's test client and appendix D of the specification do.
 func (x *xks) curl(t *testing.T) {
-	path, err := exec.LookPath("curl")
-	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("there is no curl")
-		}
-		t.Skip("there is no curl")
-	}
+	path := need.Program(t, "curl")
 	for _, row := range []struct{ path, body, want string }{
 		{"/health", healthBody, `"healthStatus":"ACTIVE"`},
 		{"/keys/" + x.key + "/metadata", "{" + requestMetadata("DescribeKey", "c") + "}", `"keyStatus":"ENABLED"`},

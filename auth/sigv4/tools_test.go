@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // runTool runs a client program as a user would. It skips the test if the client is not installed, except in CI, which
@@ -14,10 +16,7 @@ import (
 func runTool(t *testing.T, probe []string, command []string, server string) {
 	t.Helper()
 	if out, err := exec.Command(probe[0], probe[1:]...).CombinedOutput(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("%s: %v\n%s", strings.Join(probe, " "), err, out)
-		}
-		t.Skipf("%s is not installed: %v", probe[0], err)
+		need.Missing(t, "%s: %v\n%s", strings.Join(probe, " "), err, out)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
@@ -109,13 +110,7 @@ func TestSystemdUnit(t *testing.T) {
 		t.Error("keys in memory may be dumped or swapped")
 	}
 
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal("systemd-analyze is missing")
-		}
-		return
-	}
+	analyze := need.Program(t, "systemd-analyze")
 	file := filepath.Join(t.TempDir(), "lockstep.service")
 	if err := os.WriteFile(file, bytes.ReplaceAll(raw, []byte(start[0]), []byte("/bin/true")), 0o600); err != nil {
 		t.Fatal(err)

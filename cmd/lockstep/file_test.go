@@ -13,6 +13,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -96,7 +97,7 @@ func TestFileRoundTrip(t *testing.T) {
 	outputOf(t, env, "", "alias", "delete", "alias/app")
 	saveFile(t, filepath.Join(dir, "out"), "old and longer")
 	if err := os.Symlink("out", filepath.Join(dir, "link")); err != nil {
-		t.Skip(err)
+		t.Skip("the file system has no links: ", err)
 	}
 	said := outputOf(t, env, sealed, "file", "decrypt", "--out", filepath.Join(dir, "link"), "-o", "json")
 	info, err := os.Stat(filepath.Join(dir, "out"))
@@ -178,7 +179,7 @@ func TestFileSlips(t *testing.T) {
 	file := filepath.Join(dir, "a")
 	saveFile(t, file, "precious")
 	if err := os.Link(file, filepath.Join(dir, "b")); err != nil {
-		t.Skip(err)
+		t.Skip("the file system has no links: ", err)
 	}
 	for args, says := range map[string]string{
 		"alias/app --in $/a --out $/a":            "the same file",
@@ -247,9 +248,7 @@ func TestTooMuchInputPointsToFile(t *testing.T) {
 // The manual's commands work with the real age, which reads what Lockstep wrote and writes what Lockstep reads.
 func TestFilesPageWithAge(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("age"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "age")
 	page, err := os.ReadFile("../../docs/reference/keys.md")
 	if err != nil {
 		t.Fatal(err)

@@ -4,10 +4,11 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 const (
@@ -35,9 +36,7 @@ export SSH_ASKPASS="$HOME/askpass" SSH_ASKPASS_REQUIRE=force
 // gets the same key, and the file stays as it was.
 func TestImportOfRealKeyFiles(t *testing.T) {
 	for _, tool := range []string{"openssl", "ssh-keygen", "puttygen", "xxd"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
+		need.Program(t, tool)
 	}
 	env, dir := serveService(t), t.TempDir()
 	env["TMPDIR"], env["F"] = t.TempDir(), "my key's file"

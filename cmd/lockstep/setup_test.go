@@ -187,7 +187,7 @@ func TestSetupLeavesTheDraftOfAnotherRun(t *testing.T) {
 	mustSucceed(t, err)
 	defer other.Close()
 	if err := platform.LockFile(other); err != nil {
-		t.Skip(err)
+		t.Skip("the system cannot lock a directory: ", err)
 	}
 	said := setUp(t, 1, "a=10.0.0.1")
 	if _, err := os.Stat("prod/.lockstep-setup-1"); err != nil || !strings.Contains(said, "another") {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // shell runs command lines in a directory of its own. TestMain has put lockstep on the PATH.
@@ -18,9 +20,7 @@ type shell struct {
 func newShell(t *testing.T, addr, accessKeyID, secret string, programs ...string) *shell {
 	t.Helper()
 	for _, name := range programs {
-		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") == "" {
-			t.Skip(err)
-		}
+		need.Program(t, name)
 	}
 	return &shell{t, t.TempDir(), []string{"PATH=" + os.Getenv("PATH"), "LOCKSTEP_ADDR=" + addr, "LOCKSTEP_ACCESS_KEY_ID=" + accessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY=" + secret}}
 }

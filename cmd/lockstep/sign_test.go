@@ -2,18 +2,17 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // runSigning runs a script in a directory with build.tar. In it, 'fails TEXT ARGS...' expects an error with that text.
 func runSigning(t *testing.T, script string) {
 	t.Parallel()
 	for _, program := range []string{"openssl", "tar"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
+		need.Program(t, program)
 	}
 	script = `set -x; seq 700000 > numbers; tar cf build.tar numbers; { cat build.tar; echo; } > other.tar
 fails() { text=$1; shift; if lockstep "$@" 2> err; then exit 1; fi; cat err; grep -q -e "$text" err; }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -133,8 +134,8 @@ func TestVolumeRotationBesideAKeyringToken(t *testing.T) {
 		cryptsetup token add disk --key-description recovery --key-slot 1
 		echo wrong | cryptsetup open --test-passphrase disk --key-file - --key-slot 1
 		lockstep volume rotate disk`)
-	if out, err := r.try("keyctl session - true"); err != nil && os.Getenv("CI") == "" {
-		t.Skip("no kernel keyring: ", out)
+	if out, err := r.try("keyctl session - true"); err != nil {
+		need.Missing(t, "no kernel keyring: %s", out)
 	}
 	r.ok("keyctl session - bash -e beside", "rotated", "key slot 1 holds no Lockstep data key")
 	r.ok(volumeRecovers+";"+volumeOpens+";"+volumeCounts, "slots=2 tokens=2.")

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/netns"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // user is the administrator, who has sudo and the same SSH key on every machine.
@@ -173,7 +174,7 @@ func bootAll(t *testing.T, shared string, names ...string) map[string]*machine {
 	network, err := netns.New(len(names))
 	err = cmp.Or(err, netns.Need("systemd-nspawn", "systemd-container"), netns.Need("mmdebstrap", "mmdebstrap"))
 	if err != nil {
-		t.Skip(err)
+		need.Missing(t, "%v", err)
 	}
 	t.Cleanup(network.Close)
 	root, hosts := makeRoot(t), "127.0.0.1 localhost\n"

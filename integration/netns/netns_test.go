@@ -3,12 +3,13 @@ package netns
 import (
 	"errors"
 	"net"
-	"os"
 	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 func must(t *testing.T, err error) {
@@ -21,8 +22,8 @@ func must(t *testing.T, err error) {
 func twoHosts(t *testing.T) (n *Network, a, b *Host) {
 	t.Parallel() // Every network uses the same addresses.
 	n, err := New(2)
-	if errors.Is(err, ErrUnavailable) && os.Getenv("CI") == "" {
-		t.Skip(err)
+	if errors.Is(err, ErrUnavailable) {
+		need.Missing(t, "%v", err)
 	}
 	must(t, err)
 	t.Cleanup(n.Close)

@@ -16,6 +16,8 @@ import (
 
 	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 const namespace, statement = "lockstep-approval", "Decision: approve\n"
@@ -29,9 +31,7 @@ func must[T any](v T, err error) T {
 
 // keygen runs ssh-keygen in a directory, with the statement as its input.
 func keygen(t *testing.T, dir, args string) (string, error) {
-	if _, err := exec.LookPath("ssh-keygen"); err != nil {
-		t.Skip("ssh-keygen is not installed")
-	}
+	need.Program(t, "ssh-keygen")
 	cmd := exec.Command("sh", "-c", "ssh-keygen "+args)
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}

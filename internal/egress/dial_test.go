@@ -88,7 +88,7 @@ func TestSilentProxy(t *testing.T) {
 func TestIsLocal(t *testing.T) {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
-		t.Skip(err)
+		t.Skip("the system does not list its addresses: ", err)
 	}
 	for _, a := range own {
 		if a := netip.MustParsePrefix(a.String()).Addr(); a.Is4() && !IsLocal(a) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 func TestParse(t *testing.T) {
@@ -69,9 +71,7 @@ func TestShellsReadFormat(t *testing.T) {
 	object, _ := json.Marshal(map[string]string{"A": awkward})
 	file, _ := Format(object)
 	for _, shell := range []string{"sh", "bash"} {
-		if _, err := exec.LookPath(shell); err != nil {
-			t.Skip(err)
-		}
+		need.Program(t, shell)
 		if got, err := exec.Command(shell, "-c", string(file)+"printenv A").Output(); string(got) != awkward+"\n" {
 			t.Errorf("%s: %q, %v", shell, got, err)
 		}

@@ -4,12 +4,12 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 func TestShellReadsWordsBack(t *testing.T) {
-	if _, err := exec.LookPath("sh"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "sh")
 	words := []string{"", "a b", "it's", "$HOME", "ä", "a\nb\tc"}
 	for c := ' '; c <= '~'; c++ {
 		words = append(words, string(c), "a"+string(c)+"b")

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 func TestRecorded(t *testing.T) {
@@ -38,9 +40,7 @@ func TestRecorded(t *testing.T) {
 
 // A binary keeps the commit of its own time when the checkout moves on, and never takes one from another repository.
 func TestCheckedOut(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "git")
 	root, start := t.TempDir(), time.Unix(1_700_000_000, 0)
 	git := func(at time.Time, args ...string) string {
 		t.Helper()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/seal/tpm/tpmtest"
 )
 
@@ -27,7 +28,7 @@ exec /usr/bin/pkcs11-tool "$@"
 func TestPKCS11Program(t *testing.T) {
 	for _, file := range []string{softHSM, "/usr/bin/pkcs11-tool"} {
 		if _, err := os.Stat(file); err != nil {
-			t.Skip(err)
+			need.Missing(t, "%v", err)
 		}
 	}
 	shell := func(t *testing.T, dir, commands string) {
@@ -126,7 +127,7 @@ func TestPKCS11Program(t *testing.T) {
 func TestPKCS11ProgramWithTheDefaultHash(t *testing.T) {
 	modules, _ := filepath.Glob("/usr/lib/*/pkcs11/libtpm2_pkcs11.so")
 	if len(modules) == 0 {
-		t.Skip("libtpm2-pkcs11-1 is not installed")
+		need.Missing(t, "libtpm2-pkcs11-1 is not installed")
 	}
 	_, dir := script(t, "PKCS11_CONFIG=settings exec ./unseal-pkcs11 $1")
 	writeProgram(t, dir+"/unseal-pkcs11", contentOf("../../deploy/unseal-pkcs11"))

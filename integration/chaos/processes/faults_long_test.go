@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/netns"
 	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
@@ -39,8 +40,8 @@ func TestMain(m *testing.M) {
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if errors.Is(err, netns.ErrUnavailable) && os.Getenv("CI") == "" {
-		t.Skip(err)
+	if errors.Is(err, netns.ErrUnavailable) {
+		need.Missing(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)

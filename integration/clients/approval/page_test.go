@@ -3,7 +3,6 @@ package approval
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 func TestMain(m *testing.M) { cluster.Main(m) }
@@ -27,9 +27,7 @@ type page struct {
 
 func TestPage(t *testing.T) {
 	for _, program := range []string{"aws", "jq", "ssh-agent", "ssh-add", "ssh-keygen"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(program, "is not installed")
-		}
+		need.Program(t, program)
 	}
 	c := cluster.Start(t, cluster.Options{TLS: true})
 	p := &page{Manual: c.Manual(t, "operations/approvals.md"), c: c}

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 func TestMain(m *testing.M) { cluster.Main(m) }
@@ -29,12 +29,8 @@ type browser struct {
 }
 
 func open(t *testing.T) *browser {
-	path, err := exec.LookPath("chromium")
-	if err != nil && os.Getenv("CI") == "" {
-		t.Skip("chromium is not installed")
-	}
+	path := need.Program(t, "chromium")
 	b := &browser{T: t}
-	b.must(err)
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.IgnoreCertErrors, chromedp.WindowSize(1600, 1000),
 		chromedp.WSURLReadTimeout(2*time.Minute), chromedp.Env("TZ=Asia/Tokyo"), chromedp.Flag("font-render-hinting", "none"), chromedp.Flag("disable-lcd-text", true),

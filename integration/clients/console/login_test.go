@@ -3,7 +3,6 @@ package console
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/oauth2-proxy/mockoidc"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 // terminal is the shell of a person who has no credentials in the environment.
@@ -59,9 +59,7 @@ func (t *terminal) start(script, file string) (address string, wait func() strin
 
 // TestLoginAndTheAWSCommand follows the manual's page against mockoidc, a provider that needs a client secret.
 func TestLoginAndTheAWSCommand(t *testing.T) {
-	if _, err := exec.LookPath("aws"); err != nil && os.Getenv("CI") == "" {
-		t.Skip("aws is not installed")
-	}
+	need.Program(t, "aws")
 	b, c := open(t), tenant(t)
 	provider, err := mockoidc.Run()
 	b.must(err)

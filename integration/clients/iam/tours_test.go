@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 // runScript runs a script from testdata with a program. The script runs in its own directory, as the root of a
@@ -32,16 +33,6 @@ func runScript(t *testing.T, program, script string) {
 	}
 }
 
-// skipMissingClient skips the test of a client that is not installed. In CI, where all clients must be tested, it fails
-// instead.
-func skipMissingClient(t *testing.T, client string) {
-	t.Helper()
-	if os.Getenv("CI") != "" {
-		t.Fatalf("%s is not installed", client)
-	}
-	t.Skipf("%s is not installed", client)
-}
-
 func TestBoto3(t *testing.T) {
 	t.Parallel()
 	for _, python := range []string{"python3", "/usr/bin/python3"} {
@@ -50,13 +41,11 @@ func TestBoto3(t *testing.T) {
 			return
 		}
 	}
-	skipMissingClient(t, "boto3")
+	need.Missing(t, "boto3 is not installed")
 }
 
 func TestCommandLine(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("aws"); err != nil {
-		skipMissingClient(t, "aws")
-	}
+	need.Program(t, "aws")
 	runScript(t, "sh", "tour.sh")
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 func TestMain(m *testing.M) { cluster.Main(m) }
@@ -145,10 +146,8 @@ func (s *site) restart(signal os.Signal) {
 // newSite starts a cluster, and a load balancer by the recipe on the given page.
 func newSite(t *testing.T, o cluster.Options, balancerPage string) *site {
 	for _, file := range []string{"/usr/lib/mysql/plugin/hashicorp_key_management.so", "/usr/sbin/haproxy", "/usr/bin/jq"} {
-		if _, err := os.Stat(file); err != nil && os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		} else if err != nil {
-			t.Skipf("install mariadb-plugin-hashicorp-key-management, haproxy and jq: %v", err)
+		if _, err := os.Stat(file); err != nil {
+			need.Missing(t, "install mariadb-plugin-hashicorp-key-management, haproxy and jq: %v", err)
 		}
 	}
 	c := cluster.Start(t, o)

@@ -16,16 +16,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
-// need skips the test unless a probe for Debian's packages succeeds. In CI it fails the test instead.
-func need(t *testing.T, packages, program string, args ...string) {
+// probe skips the test unless a check for Debian's packages succeeds. In CI it fails the test instead.
+func probe(t *testing.T, packages, program string, args ...string) {
 	t.Helper()
 	if out, ok := userOf(t, program, nil).try(args...); !ok {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("install %s: %s", packages, out)
-		}
-		t.Skipf("install %s: %s", packages, out)
+		need.Missing(t, "install %s: %s", packages, out)
 	}
 }
 
@@ -64,7 +62,7 @@ func disable(t *testing.T, c *cluster.Cluster, key string) {
 
 // TestAnsible checks that the playbook creates the key, and that a second run finds nothing to change.
 func TestAnsible(t *testing.T) {
-	need(t, "ansible and python3-boto3", "/usr/bin/python3", "-c", "import boto3, ansible_collections.amazon.aws")
+	probe(t, "ansible and python3-boto3", "/usr/bin/python3", "-c", "import boto3, ansible_collections.amazon.aws")
 	c := cluster.GetTLS(t)
 	u := userOf(t, "/usr/bin/ansible-playbook", c.Env()).with("LC_ALL=C.UTF-8")
 	u = u.with("ANSIBLE_REMOTE_TMP=" + u.dir)
@@ -91,7 +89,7 @@ func TestAnsible(t *testing.T) {
 
 // TestAnsibleLifecycle runs a playbook that checks its own results.
 func TestAnsibleLifecycle(t *testing.T) {
-	need(t, "ansible, python3-boto3 and python3-hvac", "/usr/bin/python3", "-c",
+	probe(t, "ansible, python3-boto3 and python3-hvac", "/usr/bin/python3", "-c",
 		"import boto3, hvac, ansible_collections.amazon.aws")
 	playbook, err := filepath.Abs("testdata/ansible.yaml")
 	if err != nil {
@@ -128,7 +126,7 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestRubyS3Encryption(t *testing.T) {
-	need(t, "ruby and ruby-aws-sdk-s3", "/usr/bin/ruby", "-e", `require "aws-sdk-s3"`)
+	probe(t, "ruby and ruby-aws-sdk-s3", "/usr/bin/ruby", "-e", `require "aws-sdk-s3"`)
 	c := cluster.GetTLS(t)
 	key := newKey(t, c, c.Region)
 	if _, err := kms.NewFromConfig(c.Config(t)).CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: aws.String("alias/objects"), TargetKeyId: &key}); err != nil {
@@ -156,7 +154,8 @@ s3 = Aws::S3::Client.new(endpoint: ARGV.fetch(0), force_path_style: true)
 // TestMongoFieldEncryption exercises libmongocrypt, which has its own HTTP client code and SigV4 signer that no AWS SDK
 // shares.
 func TestMongoFieldEncryption(t *testing.T) {
-	need(t, "python3-bson and libmongocrypt0", "/usr/bin/python3", "-c", `import bson, ctypes; ctypes.CDLL("libmongocrypt.so.0")`)
+	probe(t, "python3-bson and libmongocrypt0", "/usr/bin/python3", "-c",
+		`import bson, ctypes; ctypes.CDLL("libmongocrypt.so.0")`)
 	c := cluster.GetTLS(t)
 	key := newKey(t, c, c.Region)
 	script, err := filepath.Abs("testdata/mongocrypt.py")

@@ -12,8 +12,8 @@ import (
 // TestKMIPBehindHAProxy leaves a restarted node sealed. No call may fail, with the manual's configuration, or
 // with a balancer that has no health checks.
 func TestKMIPBehindHAProxy(t *testing.T) {
-	need(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
-	need(t, "haproxy", "/usr/sbin/haproxy", "-v")
+	probe(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
+	probe(t, "haproxy", "/usr/sbin/haproxy", "-v")
 	c, u, _ := kmipUser(t, "")
 	page := c.Manual(t, "integrations/kmip.md")
 	calls := []string{"-c", `import sys

@@ -23,14 +23,14 @@ func kmipUser(t *testing.T, script string) (_ *cluster.Cluster, _ *user, path st
 }
 
 func TestPyKMIP(t *testing.T) {
-	need(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
+	probe(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
 	c, u, script := kmipUser(t, "pykmip.py")
 	u.run(script, c.KMIP[1], c.KMIP[2])
 }
 
 // TestMoveFromPyKMIP follows the manual, with a client whose policy lacks Encrypt and Decrypt as in release 4.
 func TestMoveFromPyKMIP(t *testing.T) {
-	need(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
+	probe(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
 	c, u, script := kmipUser(t, "pykmip_move.py")
 	page := c.Manual(t, "integrations/kmip.md")
 	u.write("move.sh", page.Block("migrate kmip", "lockstep", `"$LOCKSTEP"`, "old.example.com", "$OLD",
@@ -44,7 +44,7 @@ func TestMoveFromPyKMIP(t *testing.T) {
 }
 
 func TestMongoFieldEncryptionByKMIP(t *testing.T) {
-	need(t, "python3-bson and libmongocrypt0", "/usr/bin/python3", "-c",
+	probe(t, "python3-bson and libmongocrypt0", "/usr/bin/python3", "-c",
 		`import bson, ctypes; ctypes.CDLL("libmongocrypt.so.0")`)
 	c, u, script := kmipUser(t, "mongocrypt.py")
 	u.write("settings.py", fmt.Sprintf(`kms_providers = {"kmip": {"endpoint": %q}}
@@ -62,7 +62,7 @@ master_key = {}
 
 // TestBarbican names the leader first, so that Barbican must go on to another node once the leader is killed.
 func TestBarbican(t *testing.T) {
-	need(t, "python3-barbican and python3-pykmip", "/usr/bin/python3", "-c", "import barbican, kmip")
+	probe(t, "python3-barbican and python3-pykmip", "/usr/bin/python3", "-c", "import barbican, kmip")
 	c, u, script := kmipUser(t, "barbican_store.py")
 	page := c.Manual(t, "integrations/kmip.md")
 	leader := page.Leader()

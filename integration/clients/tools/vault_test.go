@@ -42,7 +42,7 @@ func TestSopsWithTransit(t *testing.T) {
 }
 
 func TestHvac(t *testing.T) {
-	need(t, "python3-hvac", "/usr/bin/python3", "-c", "import hvac")
+	probe(t, "python3-hvac", "/usr/bin/python3", "-c", "import hvac")
 	script, err := filepath.Abs("testdata/transit.py")
 	if err != nil {
 		t.Fatal(err)

@@ -13,18 +13,10 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 func TestMain(m *testing.M) { cluster.Main(m) }
-
-// missing skips the test. In CI, where every client must be installed, it fails the test instead.
-func missing(t *testing.T, what string) {
-	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatal(what)
-	}
-	t.Skip(what)
-}
 
 // python is an interpreter that has boto3.
 type python struct{ path, version string }
@@ -41,7 +33,7 @@ func pythons(t *testing.T) (all []python) {
 		}
 	}
 	if len(all) == 0 {
-		missing(t, "no Python here has boto3 (apt-get install python3-boto3)")
+		need.Missing(t, "no Python here has boto3 (apt-get install python3-boto3)")
 	}
 	return all
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 // shell runs one version of the AWS CLI.
@@ -40,7 +41,7 @@ func shells(t *testing.T, c *cluster.Cluster) map[string]*shell {
 		}
 	}
 	if len(all) == 0 {
-		missing(t, "the AWS CLI is not installed (apt-get install awscli)")
+		need.Missing(t, "the AWS CLI is not installed (apt-get install awscli)")
 	}
 	return all
 }

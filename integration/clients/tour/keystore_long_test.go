@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 // TestKeyStoreWithSpecifiedProxy uses external key stores whose proxy knows only the specification, and misbehaves.
@@ -42,7 +43,7 @@ func pythonForProxy(t *testing.T) python {
 			return p
 		}
 	}
-	missing(t, "no Python here has boto3 and cryptography (apt-get install python3-cryptography)")
+	need.Missing(t, "no Python here has boto3 and cryptography (apt-get install python3-cryptography)")
 	return python{}
 }
 

@@ -4,18 +4,16 @@ package tour
 
 import (
 	"errors"
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 // TestKeyStorePage runs the commands of the page on external key stores, with a second cluster as the proxy.
 func TestKeyStorePage(t *testing.T) {
-	if _, err := exec.LookPath("aws"); err != nil {
-		missing(t, "the AWS CLI is not installed (apt-get install awscli)")
-	}
+	need.Program(t, "aws")
 	const page, example = "integrations/external-key-stores.md", "xks.example.com:8443"
 	proxy := cluster.Start(t, cluster.Options{TLS: true})
 	hsm, host := proxy.Manual(t, page), strings.TrimPrefix(proxy.Nodes[0], "https://")

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"sync"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // TestAddrGoesRound checks that a process that starts near the end of the port range wraps around to its beginning.
@@ -21,10 +23,7 @@ func TestAddrGoesRound(t *testing.T) {
 }
 
 func TestAddressIsFreeWhileChildrenStart(t *testing.T) {
-	program, err := exec.LookPath("true")
-	if err != nil {
-		t.Skip(err)
-	}
+	program := need.Program(t, "true")
 	var starting sync.WaitGroup
 	t.Cleanup(starting.Wait)
 	for range 4 {

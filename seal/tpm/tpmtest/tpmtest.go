@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 )
 
@@ -27,12 +28,7 @@ type Emulator struct {
 // Start runs a new emulated TPM until the test ends. If swtpm is not installed, the test is skipped, or fails in CI.
 func Start(tb testing.TB) *Emulator {
 	tb.Helper()
-	if _, err := exec.LookPath("swtpm"); err != nil {
-		if os.Getenv("CI") != "" {
-			tb.Fatal(err)
-		}
-		tb.Skip("swtpm is not installed")
-	}
+	need.Program(tb, "swtpm")
 	dir, err := os.MkdirTemp("", "tpm") // TempDir can be too long for a socket path.
 	if err != nil {
 		tb.Fatal(err)

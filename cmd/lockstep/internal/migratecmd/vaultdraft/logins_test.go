@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -39,9 +40,7 @@ func TestLoginsAreKeptOrRemarkedOn(t *testing.T) {
 }
 
 func TestAnotherIssuerOfTheSameNameGetsNoRole(t *testing.T) {
-	if _, err := exec.LookPath("sh"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "sh")
 	const url, keys = "https://rke", "{\n\t\"keys\": [\"one\"]\r\n}\n"
 	for i, here := range []kms.OIDCProviderEntry{{URL: url, JWKS: keys}, {URL: "rke", JWKS: keys}, {URL: url},
 		{URL: url, JWKS: `{"keys":["two"]}`, Tags: map[string]string{"jwks": keys}}} {

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // integration/clients/fromvault runs a script against a cluster, and tries the rights that it gives.
@@ -22,9 +24,7 @@ func newDraft() *Draft {
 }
 
 func TestNamesFromVaultAreNotCode(t *testing.T) {
-	if _, err := exec.LookPath("sh"); err != nil {
-		t.Skip("there is no shell")
-	}
+	need.Program(t, "sh")
 	const hostile = "a'\"$(touch ran)`touch ran`;touch ran\ntouch ran\nEND\ntouch ran"
 	d := newDraft()
 	path, _ := json.Marshal("secret/data/" + hostile)

@@ -1,0 +1,30 @@
+// Package need skips a test if the machine lacks something that the test needs. If CI is set, the test fails instead,
+// so that a passing run has tested everything. Add each new program to .ci/packages.
+//
+// It imports only the standard library, because integration/clients includes it by a symbolic link.
+package need
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+)
+
+// Program returns the path of a program, or calls Missing.
+func Program(t testing.TB, name string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err != nil {
+		Missing(t, "%v; .ci/packages names the Debian packages", err)
+	}
+	return path
+}
+
+// Missing skips the test, or fails it in CI.
+func Missing(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatalf(format, args...)
+	}
+	t.Skipf(format, args...)
+}

@@ -1,0 +1,38 @@
+package lockstep_test
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// A test that skips by itself for a missing program passes in CI without having run.
+func TestMissingProgramsFailInCI(t *testing.T) {
+	bypass := regexp.MustCompile(`exec\.LookPath\(|[eE]nv\("CI"\)|\.Skipf?\((err\)|.*(install|missing))`)
+	err := fs.WalkDir(os.DirFS("."), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		hidden := name != "." && strings.HasPrefix(name, ".")
+		if d.IsDir() && (hidden || d.Name() == "need") {
+			return fs.SkipDir
+		}
+		if path.Ext(name) != ".go" {
+			return nil
+		}
+		source, err := os.ReadFile(name)
+		if err != nil || !strings.Contains(string(source), `"testing"`) {
+			return err
+		}
+		for _, found := range bypass.FindAll(source, -1) {
+			t.Errorf("%s has %s: use internal/testutil/need, or give the reason if CI may skip too", name, found)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
