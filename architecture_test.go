@@ -232,7 +232,7 @@ var outsideCore = map[string][]string{
 	"they read settings and text, which the core validates": {
 		"server/settings", "internal/awsenv", "internal/text", "internal/jsoncheck", "internal/sitename",
 		"internal/envfile"},
-	"they only report or advise": {"service/usage",
+	"they only report or advise": {"service/usage", "internal/phrase",
 		"server/logs", "server/metrics", "auth/vocabulary", "internal/nonblock", "internal/trace", "internal/version"},
 	"they are generic loops and timers": {"internal/listing", "internal/parallel", "internal/tick"},
 }

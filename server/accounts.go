@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/limits"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 )
@@ -43,7 +44,7 @@ func (n *node) accountWarnings() (all []warning) {
 				detail += "; raise it" + above
 			}
 		}
-		all = append(all, warning{text: "an account is full or nearly so", detail: detail})
+		all = append(all, warning{text: phrase.AccountFull + " or nearly so", detail: detail})
 	}
 	return all
 }
@@ -77,10 +78,10 @@ func (n *node) kmipClientEnds() (all []metrics.KMIPClient) {
 // kmipClientWarnings names the clients only in the log, because anyone may read the health response.
 func (n *node) kmipClientWarnings(now time.Time) (all []warning) {
 	for _, c := range n.kmipClientEnds() {
-		w := warning{text: "a KMIP client's certificate expires within 30 days", urgent: c.NotAfter.Sub(now) < 3*day,
+		w := warning{text: phrase.KMIPCertificate + " expires within 30 days", urgent: c.NotAfter.Sub(now) < 3*day,
 			detail: c.Name + " of account " + c.Account + ", on " + c.NotAfter.UTC().Format(time.DateOnly)}
 		if now.After(c.NotAfter) {
-			w.text = "a KMIP client's certificate is no longer valid"
+			w.text = phrase.KMIPCertificate + " is no longer valid"
 		}
 		if c.NotAfter.Sub(now) < 30*day {
 			all = append(all, w)

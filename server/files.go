@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/internal/egress"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -222,14 +223,14 @@ func expiryWarnings(certificates []metrics.Certificate, now time.Time) (all []wa
 	for _, c := range certificates {
 		left, on := c.NotAfter.Sub(now), c.NotAfter.UTC().Format(time.DateOnly)
 		if left <= 0 {
-			all = append(all, warning{text: fmt.Sprintf("the %s certificate has expired on %s", c.Name, on),
+			all = append(all, warning{text: fmt.Sprintf("the %s %s on %s", c.Name, phrase.CertificateExpired, on),
 				urgent: true})
 			continue
 		}
 		for _, days := range []int{3, 14, 30} {
 			if left < time.Duration(days)*day {
-				all = append(all, warning{text: fmt.Sprintf("the %s certificate ends in less than %d days, on %s",
-					c.Name, days, on), urgent: days == 3})
+				all = append(all, warning{text: fmt.Sprintf("the %s %s in less than %d days, on %s",
+					c.Name, phrase.CertificateExpiring, days, on), urgent: days == 3})
 				break
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster"
@@ -48,7 +49,7 @@ func (n *node) cutOffWarning() string {
 	if left >= time.Minute {
 		rest = roughDuration(left)
 	}
-	return fmt.Sprintf("this node is cut off from the leader: it serves for %s more, unless it is restarted", rest)
+	return fmt.Sprintf("%s from the leader: it serves for %s more, unless it is restarted", phrase.CutOff, rest)
 }
 
 // leftBehindWarning returns a reminder until every node that was left behind is merged, and is back or removed.

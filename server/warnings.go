@@ -13,7 +13,7 @@ import (
 
 // healthWarnings is the source of both warning fields of a health response, so no text is reported without a code.
 //
-// Commands of releases 1 to 4 recognize some warnings by their text. Keep the phrases in api/status/legacy.go.
+// Commands of releases 1 to 4 recognize some warnings by their text. Those words are in internal/phrase.
 type healthWarnings []wire.NodeWarning
 
 // add appends a warning, unless its text is empty or it is already listed.

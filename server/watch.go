@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 )
 
 const (
@@ -160,7 +161,7 @@ func (n *node) memoryWarnings() []warning {
 	if !n.memory.Short() {
 		return nil
 	}
-	return []warning{{text: "this node is short of memory: it cannot store new data and serves few requests at a " +
+	return []warning{{text: phrase.MemoryLow + ": it cannot store new data and serves few requests at a " +
 		"time until its memory limit is raised", urgent: true,
 		detail: "the limit is GOMEMLIMIT, or the cgroup's memory limit if GOMEMLIMIT is not set"}}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/names"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -105,7 +106,7 @@ func (c Change) edit(r *names.Resolver, asked []right) (had, rights []right, err
 		_, err = r.Do(c.operations().Delete, &kms.DeleteInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
 			Expected: &document})
 	}
-	if kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), `unknown member "expected"`) {
+	if phrase.IsOlderNode(err, `"expected"`) {
 		err = kms.Errorf(kms.CodeUnsupported, "Nothing was changed, because the node is too old for this command. "+
 			"Use an upgraded node, or edit the policies with 'lockstep %s policy'.", c.Noun)
 	}

@@ -123,12 +123,6 @@ func ListAccess(r *names.Resolver, q kms.ListAccessRequest, b Bound) (*kms.ListA
 	}
 }
 
-// IsOlderNode reports whether a node refused a review because its release lacks the route or a field.
-func IsOlderNode(err error) bool {
-	return kms.CodeOf(err) == kms.CodeNotFound && strings.Contains(err.Error(), "nothing at this path") ||
-		kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), "unknown member")
-}
-
 // Chain names the roles that a principal assumes, in order.
 func Chain(roles []string) string {
 	short := make([]string, len(roles))

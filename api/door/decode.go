@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -127,7 +128,7 @@ func decodeError(err error) error {
 		name := quoteField(semantic.JSONPointer)
 		switch {
 		case errors.Is(err, json.ErrUnknownName):
-			return refuse("The body contains the unknown member %s.", name)
+			return refuse("The body contains the %s %s.", phrase.UnknownMember, name)
 		case errors.As(err, &corrupt), isBytes(semantic):
 			return refuse("The member %s is not standard base64 with padding.", name)
 		default:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorilla/mux"
 
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -27,9 +28,9 @@ func notFoundError(r *mux.Router, q *http.Request) error {
 		hint = " A slash in a name must be encoded as %2F: " + there
 	}
 	if hint == "" {
-		hint = " GET /v1/openapi.json lists all paths."
+		hint = phrase.NoSimilarRoute + " /v1/openapi.json lists all paths."
 	}
-	return kms.Errorf(kms.CodeNotFound, "There is nothing at this path.%s", kms.Printable(hint))
+	return kms.Errorf(kms.CodeNotFound, "There is %s.%s", phrase.NoRoute, kms.Printable(hint))
 }
 
 // joinNameSegments assumes that an object's name was split at its slashes, as in /v1/keys/alias/orders. It joins the

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -28,8 +29,7 @@ func (r *Resolver) AuditResource(q *kms.LookupEventsRequest) (*kms.AuditResource
 	// The period is empty, because only the resource is wanted.
 	page, err := Call[kms.LookupEventsAnswer](r, kms.OpLookupEvents,
 		&kms.LookupEventsRequest{Resource: typed, StartTime: "9999-01-01T00:00:00Z"})
-	older := kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), `no query parameter`) ||
-		err == nil && page.Resource == nil
+	older := phrase.IsOlderNode(err, phrase.UnknownParameter) || err == nil && page.Resource == nil
 	switch {
 	case older:
 		err = kms.Errorf(kms.CodeNotFound, "There is no key %s, and the server runs a release that cannot search "+

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -230,7 +231,7 @@ func (b *binding) setOption(c *gate.Call, name, value string) error {
 		c.AllowStale = stale
 	default:
 		return kms.Errorf(kms.CodeInvalidRequest,
-			"This path accepts no query parameter %q.", kms.Printable(name))
+			"This path accepts %s %q.", phrase.UnknownParameter, kms.Printable(name))
 	}
 	return nil
 }

@@ -4,20 +4,10 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 )
 
-// Nodes of releases 1 to 4 send their warnings as one text, without codes. These phrases identify the warnings that
-// get special treatment. Those releases are frozen, so never add a phrase.
-const (
-	toldCutOff   = "this node is cut off"
-	toldMemory   = "this node is short of memory"
-	toldAccount  = "an account is full"
-	toldKMIP     = "a KMIP client's certificate"
-	toldExpired  = "certificate has expired"
-	toldExpiring = "certificate ends"
-)
-
-// legacyWarnings splits the text of an older node into warnings. Text that is not recognized gets an empty code.
+// legacyWarnings splits the single text that nodes of releases 1 to 4 send. An unknown part gets an empty code.
 func legacyWarnings(text string) (all []wire.NodeWarning) {
 	if text == "" {
 		return nil
@@ -35,15 +25,15 @@ func legacyWarnings(text string) (all []wire.NodeWarning) {
 
 func legacyCode(text string) wire.WarningCode {
 	switch {
-	case strings.HasPrefix(text, toldCutOff):
+	case strings.HasPrefix(text, phrase.CutOff):
 		return wire.WarningCutOff
-	case strings.HasPrefix(text, toldMemory):
+	case strings.HasPrefix(text, phrase.MemoryLow):
 		return wire.WarningMemoryLow
-	case strings.HasPrefix(text, toldAccount):
+	case strings.HasPrefix(text, phrase.AccountFull):
 		return wire.WarningAccountFull
-	case strings.HasPrefix(text, toldKMIP):
+	case strings.HasPrefix(text, phrase.KMIPCertificate):
 		return wire.WarningKMIPClientExpiry
-	case strings.Contains(text, toldExpired), strings.Contains(text, toldExpiring):
+	case strings.Contains(text, phrase.CertificateExpired), strings.Contains(text, phrase.CertificateExpiring):
 		return wire.WarningCertificateExpiry
 	}
 	return ""

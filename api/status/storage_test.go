@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 )
 
 func TestFullAccountsAndShortMemory(t *testing.T) {
@@ -19,9 +20,10 @@ func TestFullAccountsAndShortMemory(t *testing.T) {
 		{metrics: memory + "102e6"},
 		{metrics: `lockstep_account_used_ratio{account="1",limit="x"} 0.94`},
 		{memory + "100e6", "", "memory memory ", "81 of 100 MB"},
-		{"", toldMemory, "memory memory ", "a is short of memory"},
-		{`lockstep_account_used_ratio{account="1",limit="x"} 1`, toldAccount, "account_full ", "account 1 is full"},
-		{"", toldAccount, "account_full ", "--metrics-token"},
+		{"", phrase.MemoryLow, "memory memory ", "a is short of memory"},
+		{`lockstep_account_used_ratio{account="1",limit="x"} 1`, phrase.AccountFull, "account_full ",
+			"account 1 is full"},
+		{"", phrase.AccountFull, "account_full ", "--metrics-token"},
 	} {
 		n := &Reported{Node: Node{Health: &wire.HealthAnswer{Name: "a", Warning: tt.told, Leader: true}}}
 		if tt.metrics != "" {

@@ -12,6 +12,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -55,7 +56,7 @@ func TestCodeDecidesTheAdvice(t *testing.T) {
 		wire.WarningAuditDegraded:    "told",
 		wire.WarningKMIPClientExpiry: "kmip_client", wire.WarningCertificateExpiry: "certificate", "future": "told",
 	} {
-		for _, text := range []string{"reworded", toldMemory, toldExpired} {
+		for _, text := range []string{"reworded", phrase.MemoryLow, phrase.CertificateExpired} {
 			h := warnedOf(code)
 			h.Warning = text
 			(*h.Warnings)[0].Text = text

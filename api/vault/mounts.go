@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/mounts"
 )
@@ -195,8 +196,8 @@ func (r *request) enableMount(version string, s *kms.UpdateMountRequest) error {
 	r.forbid("Lockstep has no plugins", "plugin_name")
 	_, err := call[kms.MountAnswer](r, kms.OpCreateMount, q)
 	if kms.CodeOf(err) == kms.CodeAlreadyExists {
-		inVaultsWords := strings.TrimSuffix(strings.TrimPrefix(kms.AsError(err).Message, "The "), ".")
-		return kms.Errorf(kms.CodeAlreadyExists, "%s", inVaultsWords)
+		_, where, _ := strings.Cut(kms.AsError(err).Message, phrase.PathInUse)
+		return kms.Errorf(kms.CodeAlreadyExists, "%s%s", phrase.PathInUse, strings.TrimSuffix(where, "."))
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 )
 
 // TestVerifyKubernetes uses the claims of a projected service account token.
@@ -119,6 +120,13 @@ func TestVerifyJobs(t *testing.T) {
 
 // TestVerifyAlgorithms verifies a token for each algorithm. It also checks that each key rejects tokens that carry its
 // key id but use another algorithm.
+func TestExplainKeepsThePhraseThatCommandsParse(t *testing.T) {
+	w := newWorld(t, oidctest.New(t, jose.ES256))
+	if got := w.verifier.Explain(w.Token(validClaims())); !strings.Contains(got, phrase.NotTrusted) {
+		t.Errorf("%q lacks %q", got, phrase.NotTrusted)
+	}
+}
+
 func TestVerifyAlgorithms(t *testing.T) {
 	issuer := oidctest.New(t, algorithms...)
 	w := newWorld(t, issuer)

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 
+	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -138,7 +139,7 @@ func (c *comparison) repeat(there, here, undo string) bool {
 	if c.isCallers(c.ref) {
 		here += ", WHICH AFFECTS YOUR OWN ACCESS"
 	}
-	c.p.noteRepeated(c.what, c.name, "%s, and %s. To undo: %s", there, here, undo)
+	c.p.noteRepeated(c.what, c.name, "%s, and %s"+parsed.Undo+": %s", there, here, undo)
 	return true
 }
 

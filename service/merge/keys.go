@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -99,7 +100,7 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	for _, k := range ours {
 		at := slices.IndexFunc(theirs, func(other *kms.Key) bool { return other.Scope == k.Scope })
 		if at >= 0 && k.Deletion > 0 && theirs[at].Deletion == 0 {
-			p.noteSkipped("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel the deletion "+
+			p.noteSkipped("key", m.keyARN(k), parsed.PendingDeletion+" but not in the backup: cancel the deletion "+
 				"to keep the key")
 		}
 		if err := m.addMaterial(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -226,7 +227,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 				theirs.Version)
 		case ours != nil:
 			ours.Missing, ours.Expires, o.records[ours.ID] = false, theirs.Expires, record
-			p.noteAdded("key", arn, "regains its deleted version %d", theirs.Version)
+			p.noteAdded("key", arn, "regains its %s %d", parsed.DeletedVersion, theirs.Version)
 		case k.Spec != kms.SymmetricDefault && k.ImportsRotations():
 			p.noteStranded("key", arn, "has other imported material in the backup: import that material into a new key")
 		default:

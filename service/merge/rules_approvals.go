@@ -3,6 +3,7 @@ package merge
 import (
 	"crypto/rand"
 
+	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/service/approval"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -39,6 +40,6 @@ func (c *comparison) compareApprovers() {
 		c.p.Writes, err = c.r.View.PutApprovers(p)
 		c.check(err)
 		c.p.noteRepeated(c.what, c.name, "%s, and are turned on here. Existing retention limits and expiry dates "+
-			"still apply. To undo: 'lockstep approval disable'", there)
+			"still apply"+parsed.Undo+": 'lockstep approval disable'", there)
 	}
 }

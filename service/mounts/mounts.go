@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -157,7 +158,7 @@ func held(r *gate.Request, path string, holds func(kms.Scope, string) bool) stri
 
 // errInUse has Vault's words, which scripts look for when they enable a mount at every run.
 func errInUse(path, why string) error {
-	return kms.Errorf(kms.CodeAlreadyExists, "The path is already in use at %s/%s.", path, why)
+	return kms.Errorf(kms.CodeAlreadyExists, "The %s at %s/%s.", phrase.PathInUse, path, why)
 }
 
 // InTheWay returns the enabled mount that is at path, contains it or is inside it, or nil if there is none.

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -196,7 +197,7 @@ func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSn
 	for _, d := range answer.Left {
 		named := d.What == "key" && len(r.Keys) > 0 ||
 			(d.What == "secret" || d.What == "KMIP object") && len(r.Secrets) > 0
-		advice := strings.HasPrefix(d.How, "is pending deletion here") // Such a key has all its material.
+		advice := strings.HasPrefix(d.How, phrase.PendingDeletion) // Such a key has all its material.
 		if named && answer.Merged && !advice {
 			return fmt.Errorf("the merge is incomplete, so keep the backup: the %s %s %s", d.What, d.Name, d.How)
 		}
@@ -257,7 +258,7 @@ func printChange(w io.Writer, d ceremony.Difference) {
 
 func withoutUndo(repeated []ceremony.Difference) (short []ceremony.Difference) {
 	for _, d := range repeated {
-		d.How, _, _ = strings.Cut(d.How, ". To undo")
+		d.How, _, _ = strings.Cut(d.How, phrase.Undo)
 		short = append(short, d)
 	}
 	return short
@@ -281,7 +282,8 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer, advice 
 	PrintMergeDifferences(w, answer, added)
 	fmt.Fprint(w, advice)
 	isDisabled := func(d ceremony.Difference) bool {
-		return d.What == "key" && (strings.HasSuffix(d.How, "Disabled") || strings.Contains(d.How, "deleted version"))
+		return d.What == "key" &&
+			(strings.HasSuffix(d.How, "Disabled") || strings.Contains(d.How, phrase.DeletedVersion))
 	}
 	if answer.Merged && slices.ContainsFunc(answer.Added, isDisabled) {
 		fmt.Fprint(w, "\nA recovered key is disabled. Review its policy, then enable it:\n  lockstep key enable KEY\n")

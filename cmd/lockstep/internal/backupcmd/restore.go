@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -193,7 +194,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		if interrupted && !r.Drill {
 			return nil, errRestoreInterrupted
 		}
-		if kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), "end_tokens") {
+		if phrase.IsOlderNode(err, "end_tokens") {
 			return nil, errors.New("nothing was changed: this node's release always revokes all tokens; omit " +
 				"--end-tokens")
 		}

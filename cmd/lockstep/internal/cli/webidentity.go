@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -95,7 +96,7 @@ func loginRemedy(err error, file string) string {
 	case kms.CodeAccessDenied:
 		return ": check that the role exists and trusts the token's subject; " + otherAccount
 	case kms.CodeInvalidIdentityToken:
-		if strings.Contains(err.Error(), "not trusted") { // The node uses one code for all faults of a token.
+		if strings.Contains(err.Error(), phrase.NotTrusted) { // The node uses one code for all faults of a token.
 			return ": check the account's OIDC provider; " + otherAccount
 		}
 		return ": write a new token to " + file

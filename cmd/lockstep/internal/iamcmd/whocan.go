@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -45,7 +46,7 @@ a scope (a named set of KMIP objects).
 		switch {
 		case allow.IsKeyAction(q.Action):
 			err = adviseOnArguments(err, q)
-		case allow.IsOlderNode(err):
+		case phrase.IsOlderNode(err, ""):
 			answer, err = a.simulateEveryone(cmd.Context(), q)
 		case kms.CodeOf(err) == kms.CodeAccessDenied:
 			if simulated, failed := a.simulateEveryone(cmd.Context(), q); kms.CodeOf(failed) != kms.CodeAccessDenied {

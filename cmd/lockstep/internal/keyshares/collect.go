@@ -17,11 +17,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
+// AtAnyNode is the part of the help that a command replaces if only one node can collect its shares.
+const AtAnyNode = "at any\nnode"
+
 // collectHelp is appended to the help text of every ceremony command.
 const collectHelp = `
 
-With --collect, each share holder runs the same command with their own share, at any
-node. The operation runs as soon as enough shares have been submitted.
+With --collect, each share holder runs the same command with their own share, ` + AtAnyNode +
+	`. The operation runs as soon as enough shares have been submitted.
 The person who submits the last share gets the result.`
 
 // Collector obtains the key shares for a ceremony command. By default one person enters all shares. With

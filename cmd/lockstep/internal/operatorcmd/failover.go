@@ -64,7 +64,7 @@ func (a commands) siteFailover(help string) *cobra.Command {
 	cmd.Flags().BoolVar(&f.drill, "drill", false, "check the shares and show what would happen; change nothing")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	f.AddFlags(cli.Calls(cmd, "FailoverSite", "Health"))
-	cmd.Long = strings.Replace(cmd.Long, "at any\nnode", "at the same\nnode", 1)
+	cmd.Long = strings.Replace(cmd.Long, keyshares.AtAnyNode, "at the same\nnode", 1)
 	return cmd
 }
 
