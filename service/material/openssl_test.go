@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -21,12 +22,7 @@ type openssl struct {
 
 func newOpenSSL(t *testing.T) openssl {
 	t.Helper()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("openssl is not installed here; the golden vectors in testdata were made with it")
-	}
+	need.Program(t, "openssl")
 	return openssl{t, t.TempDir()}
 }
 
