@@ -85,6 +85,7 @@ type (
 		// When the backup of the replaced state is removed.
 		PreviousStateUntil *time.Time `json:"previous_state_until,omitempty"`
 		// What the restore does with tokens and, in empty nodes, with the bounds of sites, votes and removed nodes.
+		// The notes also name undone changes that need no confirmation, such as a new rotation schedule.
 		Notes []string `json:"notes,omitempty"`
 	}
 

@@ -342,6 +342,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 	if len(answer.Revived)+len(answer.Lost) > 0 {
 		answer.List = hex.EncodeToString(list.Sum(nil)[:16])
 	}
+	answer.Notes = append(answer.Notes, findWarnings(then, now)...)
 	// Ended tokens need no consent: clients can log in again, and every login would change the list.
 	listed := min(len(endedTokens), maxListedDifferences-len(answer.Lost))
 	answer.Lost = append(answer.Lost, endedTokens[:listed]...)

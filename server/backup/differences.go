@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"fmt"
 	"reflect"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -53,6 +54,36 @@ func findRevived(then, now *catalog.View, found func(ceremony.Difference)) {
 	if !then.Has(then.IDs().Setting(bound)) && then.RevocationBound() > now.RevocationBound() {
 		found(ceremony.Difference{What: "setting", Name: bound, How: "is reset to its default"})
 	}
+}
+
+const maxWarningsPerKind = 20
+
+// findWarnings describes the other changes that a restore would undo. They are not part of the hash that an operator
+// agrees to.
+func findWarnings(then, now *catalog.View) (notes []string) {
+	for _, kind := range catalog.Reported(nil) {
+		if kind.Warn == nil {
+			continue
+		}
+		count := 0
+		note := func(is, was any) {
+			if d := kind.Warn(is, was); d.How != "" {
+				if count++; count <= maxWarningsPerKind {
+					notes = append(notes, fmt.Sprintf("The %s %s %s.", d.What, kms.Printable(d.Name), d.How))
+				}
+			}
+		}
+		eachChanged(now, then, kind.ID, note)
+		eachChanged(then, now, kind.ID, func(was, is any) {
+			if is == nil {
+				note(nil, was)
+			}
+		})
+		if count > maxWarningsPerKind {
+			notes = append(notes, fmt.Sprintf("Changes to %d more of that kind are undone.", count-maxWarningsPerKind))
+		}
+	}
+	return notes
 }
 
 // eachChanged visits each record of the given kind in the first view that is different or missing in the second view.

@@ -72,6 +72,27 @@ func TestRestoreNamesRightsThroughAliasesAndTags(t *testing.T) {
 	}
 }
 
+func TestRestoreWarnsWithoutAsking(t *testing.T) {
+	w := newWorld(t)
+	var keys []string
+	for range 22 {
+		keys = append(keys, w.node.CreateKey(w.Root))
+	}
+	w.saved = w.save()
+	for _, key := range keys {
+		w.do(kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key})
+	}
+	response, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
+	w.must(err)
+	notes := strings.Join(response.Notes, "\n")
+	if strings.Count(notes, "returns to the backup's rotation schedule.") != 20 || !strings.Contains(notes, " 2 more") {
+		t.Errorf("notes: %s", notes)
+	}
+	if !response.Restored || response.List != "" {
+		t.Errorf("a warning needs confirmation: %+v", response)
+	}
+}
+
 // Between saving the current state and the switch, no new key material or secret is acknowledged that the saved state
 // would lack.
 func TestNothingIsMadeBehindTheSavedState(t *testing.T) {

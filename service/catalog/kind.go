@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -24,6 +25,8 @@ type Kind struct {
 	// say.
 	Lost    func(is, was any) ceremony.Difference
 	Revived func(was, is any) ceremony.Difference
+	// Warn, if it is set, describes the other changes that a restore undoes. Either argument may be nil.
+	Warn func(is, was any) ceremony.Difference
 
 	// The fields below come from a body.
 	newBody     func() any
@@ -62,6 +65,7 @@ type body[T any] struct {
 	name    func(*T) (what, name string) // for the report of a restore
 	lost    func(is, was *T) string
 	revived func(was, is *T) string
+	warn    func(is, was *T) string
 }
 
 // encrypted completes the row of a kind whose records have a body of type T.
@@ -82,7 +86,18 @@ func encrypted[T any](k Kind, of body[T]) *Kind {
 		k.Lost = of.describe(of.lost)
 		k.Revived = of.describe(of.revived)
 	}
+	if of.warn != nil {
+		k.Warn = of.warning
+	}
 	return &k
+}
+
+func (of body[T]) warning(present, inBackup any) (d ceremony.Difference) {
+	is, _ := present.(*T)
+	was, _ := inBackup.(*T)
+	d.What, d.Name = of.name(cmp.Or(is, was))
+	d.How = of.warn(is, was)
+	return d
 }
 
 func (of body[T]) describe(how func(one, other *T) string) func(one, other any) ceremony.Difference {

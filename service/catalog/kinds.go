@@ -23,6 +23,7 @@ var kinds = []*Kind{
 		name:    func(r *kms.Account) (_, _ string) { return "account", r.ID },
 		lost:    lostIfMissing[kms.Account],
 		revived: describeAccountRevival,
+		warn:    describeAccountReversion,
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindIdentity,
@@ -45,6 +46,7 @@ var kinds = []*Kind{
 		name:    func(r *kms.Credential) (_, _ string) { return "access key", r.AccessKeyID },
 		lost:    lostIfMissing[kms.Credential],
 		revived: describeCredentialRevival,
+		warn:    describeCredentialReversion,
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindManagedPolicy,
@@ -90,6 +92,7 @@ var kinds = []*Kind{
 		name:    func(r *kms.Key) (_, _ string) { return "key", r.ID },
 		lost:    describeKeyLoss,
 		revived: describeKeyRevival,
+		warn:    describeKeyReversion,
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindAlias,
@@ -146,6 +149,7 @@ var kinds = []*Kind{
 		drop:    (*builder).dropSetting,
 		name:    func(r *kms.Setting) (_, _ string) { return "setting", r.Name },
 		revived: describeSettingRevival,
+		warn:    describeSettingReversion,
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindMount,
@@ -189,6 +193,7 @@ var kinds = []*Kind{
 		name:    func(r *kms.SecretID) (_, _ string) { return "secret id", r.Role + " " + r.Accessor },
 		lost:    describeMissingSecretID(notInBackup),
 		revived: describeMissingSecretID(existsAgain),
+		warn:    describeSecretIDReversion,
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindSuspension,
@@ -197,6 +202,7 @@ var kinds = []*Kind{
 	}, body[kms.Suspension]{
 		name: func(r *kms.Suspension) (_, _ string) { return "suspension of", SuspendedName(r) },
 		lost: describeSuspensionLoss,
+		warn: describeSuspensionReversion,
 	}),
 	encrypted(Kind{
 		ID:         fsm.KindStoredToken,
