@@ -349,6 +349,42 @@ func TestDeleteRangeInChunks(t *testing.T) {
 	}
 }
 
+// interruptedDeletion is a Store on which every deletion after the first fails.
+type interruptedDeletion struct {
+	Store
+	calls int
+}
+
+func (s *interruptedDeletion) DeleteRange(from, to uint64) error {
+	if s.calls++; s.calls > 1 {
+		return errors.New("interrupted")
+	}
+	return s.Store.DeleteRange(from, to)
+}
+
+func TestInterruptedDeletionLeavesNoGap(t *testing.T) {
+	const n = deleteChunkSize + 10
+	for name, c := range map[string]struct{ from, to, first, last uint64 }{
+		"compaction": {1, n - 5, n - 9, n},
+		"truncation": {6, n, 1, 10},
+	} {
+		store := &interruptedDeletion{}
+		l := openLog(t, t.TempDir(), LogOptions{Ticks: make(chan time.Time), Wrap: func(s Store) Store {
+			store.Store = s
+			return store
+		}})
+		must(t, l.StoreLogs(entries(1, n)))
+		if l.DeleteRange(c.from, c.to) == nil {
+			t.Fatalf("%s was not interrupted", name)
+		}
+		for i := uint64(1); i <= n; i++ {
+			if err := store.GetLog(i, new(raft.Log)); (err == nil) != (c.first <= i && i <= c.last) {
+				t.Fatalf("%s should leave %d to %d; entry %d: %v", name, c.first, c.last, i, err)
+			}
+		}
+	}
+}
+
 func TestReopenWhileOpenIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	openLog(t, dir, LogOptions{})

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -363,5 +366,26 @@ func TestShrinkingDoesNotCopyADamagedValue(t *testing.T) {
 	must(t, g.store.Set([]byte("CurrentTerm"), []byte("without its checksum")))
 	if _, corrupt := errors.AsType[*CorruptError](g.shrink()); !corrupt {
 		t.Error("the damage is not reported")
+	}
+}
+
+func TestOnlyAFailedShrinkIsLogged(t *testing.T) {
+	const lowWater = 1 << 20
+	for free, fails := range map[uint64]bool{1 << 40: false, 2*lowWater - 1: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var logged strings.Builder
+			l := openLog(t, t.TempDir(), LogOptions{Ticks: make(chan time.Time), LowWater: lowWater, shrinkAbove: 1,
+				Free:   func(string) (uint64, error) { return free, nil },
+				Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+			synctest.Wait()
+			l.mu.Lock()
+			l.maybeShrink(1 << 30)
+			l.mu.Unlock()
+			synctest.Wait()
+			got := logged.String()
+			if l.shrinking || (got != "") != fails || strings.Contains(got, ErrDiskLow.Error()) != fails {
+				t.Errorf("with %d bytes free: shrinking %t, logged %q", free, l.shrinking, got)
+			}
+		})
 	}
 }

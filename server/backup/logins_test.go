@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -89,16 +90,36 @@ func TestNoBackupRevivesASecretIDUnseen(t *testing.T) {
 func TestLoginsOutlastARekey(t *testing.T) {
 	w, _ := newAppRoleWorld(t)
 	token := w.logsIn("kept", "")
+	w.retireKeyring()
+	w.callsWith(token, kms.OpGetCallerIdentity, "")
+	w.logsIn("once", "")
+}
+
+// retireKeyring rekeys, and advances the clock until the old keys are gone.
+func (w *world) retireKeyring() {
 	w.reseal()
 	for range 2 { // The records are sealed anew first, and the old keys go later.
 		w.Advance(10 * day)
 		w.DropTombstones()
-		w.must(w.node.CatchUp(t.Context()))
-		w.must(w.node.Reseal(t.Context()))
+		w.must(w.node.CatchUp(w.t.Context()))
+		w.must(w.node.Reseal(w.t.Context()))
 	}
 	if end, _ := w.node.Service.Catalog.View().TermsEnd(); end != 0 {
-		t.Fatal("the old keyring is still there")
+		w.t.Fatal("the old keyring is still there")
 	}
-	w.callsWith(token, kms.OpGetCallerIdentity, "")
-	w.logsIn("once", "")
+}
+
+func TestRefusedGrantTokenNamesItsCause(t *testing.T) {
+	w := newWorld(t)
+	grant := func() string {
+		return ask[kms.CreateGrantAnswer](w, kms.OpCreateGrant, st.GrantRequest(w.key)).GrantToken
+	}
+	old := grant()
+	w.retireKeyring()
+	for cause, token := range map[string]string{"before a rekey": old, "not issued by this cluster": grant() + "00"} {
+		_, err := w.node.Do(w.Root, kms.OpRetireGrant, &kms.RetireGrantRequest{GrantToken: token})
+		if kms.CodeOf(err) != kms.CodeInvalidGrantToken || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%v, want %q", err, cause)
+		}
+	}
 }

@@ -188,3 +188,24 @@ func TestMergeAfterARestoreCancelsADeletion(t *testing.T) {
 	lists(t, w.merge(w.rollBack()).Added, "has its deletion cancelled, and is Disabled")
 	w.enable(w.key)
 }
+
+// Detaching a policy that denies would give access, so a merge never repeats that. It is a missing revocation only if
+// the policy also allows something.
+func TestDetachedPolicyThatDenies(t *testing.T) {
+	deny := st.Statement("Deny", "kms:Decrypt", "*")
+	for document, missing := range map[kms.PolicyDocument][]string{
+		st.Policy(deny): nil,
+		st.Policy(deny, st.Statement("Allow", "kms:Encrypt", "*")): {"could also give access"},
+	} {
+		w := newWorld(t)
+		w.tenants().NewUser(t, "u", "")
+		q := &kms.AttachPolicyRequest{Name: "u", PolicyARN: w.tenants().NewPolicy(t, "p", document)}
+		w.do(kms.OpAttachUserPolicy, q)
+		lost := w.leaveBehind()
+		lost.do(kms.OpDetachUserPolicy, q)
+		response := w.mergeRepeating(lost.save())
+		lists(t, response.Missing, missing...)
+		lists(t, response.Repeated)
+		lists(t, response.Open, "policy/p")
+	}
+}
