@@ -42,8 +42,13 @@ type Analysis struct {
 	explaining bool // Doubts are put into words.
 }
 
-// Evaluate sets a.Outcome. A caller whose ARN ends in a slash stands for every session of its role. The decision names
-// the policy that may allow the request, but its effect is Allowed only if that is certain.
+// Evaluate sets a.Outcome by running the ordinary evaluator up to twice: with every unknown resolved in the caller's
+// favor, and then against the caller. Access is certain if both runs allow it, and conditional if only the first does.
+// Otherwise a.Outcome keeps its zero value, Never, unless a policy is unreadable or too large to check.
+//
+// Evaluate modifies q, whose context and grants it replaces with a. A caller whose ARN ends in a slash stands for every
+// session of its role. The decision names the policy that may allow the request, but its effect is Allowed only if that
+// is certain.
 func (a *Analysis) Evaluate(q *Query) Decision {
 	a.context = q.Context
 	q.analysis, q.Context, q.Grants, q.Work = a, a, a, nil

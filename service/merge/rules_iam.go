@@ -148,8 +148,14 @@ func groupDocuments(v *catalog.View, account, name string) (all []string, err er
 	return append(all, slices.Sorted(maps.Values(g.Inline))...), nil
 }
 
-// decideSource decides on a managed policy or a group of an identity. Losing one revokes what it allows, and gaining
-// one revokes what it denies. Those statements are copied inline, because the rest would give access.
+// decideSource decides on a source of permissions, a managed policy or a group, that an identity has gained or lost in
+// the other history. A merge may take access away but never give it, so the source's statements decide:
+//
+//	gained, with denials      the denials are copied into an inline policy; the rest is left to the operator
+//	gained, without denials   left to the operator
+//	lost, without denials     removed here too
+//	lost, allows and denies   reported as a missing revocation, because removing it would lift the denials
+//	lost, only denies         left to the operator
 func decideSource(read documentsOf) func(*difference) {
 	return on(func(d *difference, ours, _ *kms.Identity) {
 		ask(d)

@@ -188,7 +188,9 @@ func (who *actor) enteredIf(o policy.Outcome) way {
 	return w
 }
 
-// through returns the best way to the resource that begins with a role of one of the indexes.
+// through returns the best way for who to reach the resource by assuming one of the indexed roles, each of which
+// already holds its own way. It skips roles whose way leads back through who. The ways are computed on demand, because
+// each evaluates a trust policy and best stops early. Callers therefore pass the roles with certain access first.
 func (v *review) through(who *actor, indexes ...*roleIndex) way {
 	return best(func(yield func(way) bool) {
 		for _, x := range indexes {

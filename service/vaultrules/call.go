@@ -33,8 +33,10 @@ type Call struct {
 	// Version1Path is the request's path if a KV version 1 mount could contain it. In such a mount every path names a
 	// secret, even one that looks like another route. If View.KVVersion1 is set, the call needs that mount.
 	Version1Path string
-	// AsVersion1 is called if that mount exists and View.KVVersion1 is not set. It updates the Call and returns the
-	// operation to serve instead. It is nil for a call that means the same in every mount.
+	// AsVersion1 corrects the route. The Vault API chooses one from the path alone, before the caller's account and its
+	// mounts are known: it takes "kv/data/a" for the version 2 secret "a", but in a version 1 mount that is the secret
+	// "data/a". Resolve calls AsVersion1 if it finds such a mount and View.KVVersion1 is not set. The function updates
+	// this Call and returns the operation to serve instead. It is nil for a call that means the same in every mount.
 	AsVersion1 func() *gate.Route
 	// Version1Mount is set by Resolve to that mount, or to nil. It must not be modified.
 	Version1Mount *kms.Mount
