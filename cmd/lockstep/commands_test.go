@@ -359,9 +359,6 @@ func (tt *commandTest) run(t *testing.T) {
 	if strings.HasPrefix(stderr, "\nResource: ") { // The summary of a key's report.
 		stderr = ""
 	}
-	if tt.op == kms.OpDeleteImportedKeyMaterial { // See TestDeleteMaterialNamesSecrets.
-		stderr = ""
-	}
 	if tt.op == kms.OpDeleteUser && strings.Contains(stderr, "access suspend user/ann --deleted") {
 		stderr = ""
 	}
@@ -395,19 +392,5 @@ func (tt *commandTest) run(t *testing.T) {
 	code, stdout, stderr = lockstep(t, env, tt.stdin, args...)
 	if code != 1 || stdout != "" || !strings.HasPrefix(stderr, "lockstep: You may not. (access_denied, request ") {
 		t.Errorf("refused: %d %q %q", code, stdout, stderr)
-	}
-}
-
-func TestDeleteMaterialNamesSecrets(t *testing.T) {
-	n := &node{}
-	env := serve(t, n)
-	code, _, stderr := lockstep(t, env, "", "key", "delete-material", "k")
-	if code != 0 || !strings.Contains(stderr, "kv/a") || n.calls[1].Request.(*kms.ListSecretsRequest).KeyID != testARN {
-		t.Errorf("%d %q", code, stderr)
-	}
-	n.refuse = map[*kms.Operation]error{kms.OpListSecrets: kms.Errorf(kms.CodeAccessDenied, "You may not.")}
-	code, _, stderr = lockstep(t, env, "", "key", "delete-material", "k")
-	if code != 0 || !strings.Contains(stderr, "Could not check") {
-		t.Errorf("without permission to list: %d %q", code, stderr)
 	}
 }

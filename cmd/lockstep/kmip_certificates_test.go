@@ -100,7 +100,7 @@ func TestKMIPLockoutIsReported(t *testing.T) {
 	n.gets(0, "kmip client create shop --scope s --out "+n.dir+"old", "")
 	id := ttlv.UniqueIdentifier.Text(n.register("old"))
 	_, revoke, _ := strings.Cut(n.does("kmip client renew shop --out "+n.dir+"new"), " lockstep ")
-	n.gets(0, revoke, "kmip client renew shop --cert FILE --out DIR")
+	n.does(revoke)
 	n.send("old", false, kmipGet, id)
 	n.gets(0, "kmip client list", "shop was refused")
 	n.gets(0, "kmip client list --usage", "revoked")

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -38,29 +37,6 @@ func TestSecretEnvFiles(t *testing.T) {
 	for _, file := range []string{"A_SECRET_ID=a\nB_SECRET_ID=b", "#SECRET_ID=a", "SECRET_ID="} {
 		root.piping(file).gets(1, "role secret-id import shop", "exactly one")
 	}
-}
-
-func TestSecretPutNamesDroppedFields(t *testing.T) {
-	root := newRoot(t)
-	noRead := root.intercepted(func(r *http.Request) {
-		if r.Method == http.MethodGet {
-			t.Error("needless read of", r.URL)
-		}
-	})
-	root.does("secret put kv/a user=u password=a"+noRead, "secret put kv/b a=b", "secret put kv/b --random a"+noRead)
-	_, _, said := lockstep(t, root.env, "", "secret", "put", "kv/a", "password=b")
-	if !strings.Contains(said, `dropped the fields ["user"]`) {
-		t.Fatal(said)
-	}
-	root.does(strings.TrimPrefix(strings.Split(said, "'")[1], "lockstep"), "secret patch kv/a password=b")
-	root.gets(0, "secret get kv/a", `{"password":"b","user":"u"}`)
-	if _, _, said := lockstep(t, root.env, "", "secret", "put", "kv/b", "a=c", "b=c"); said != "" {
-		t.Error(said)
-	}
-	root.does("secret delete kv/b")
-	root.gets(0, "secret put kv/b a=b", "could not be")
-	root.does("secret update kv/b --max-versions 1")
-	root.gets(0, "secret put kv/b a=b"+noRead, "is destroyed")
 }
 
 func TestSecretPatchAndRollback(t *testing.T) {

@@ -24,6 +24,10 @@ func (a *App) SayRemarks() {
 	}
 }
 
+// MayReadForAdvice reports whether a command may make a request that only serves a remark. That needs a terminal: a
+// job often lacks the permission, and each run would add a denial, or a read that nobody asked for, to the audit log.
+func (a *App) MayReadForAdvice() bool { return a.Width() > 0 }
+
 // RemarkFirstOnly is for a command about one node, which may have been given the addresses of several.
 func (a *App) RemarkFirstOnly(remedy string) {
 	if n := len(a.Addrs()); n > 1 && !a.WantsJSON() {

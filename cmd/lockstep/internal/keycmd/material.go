@@ -255,7 +255,7 @@ func (a commands) deleteMaterial() *cobra.Command {
 	cmd := cli.Grave(&cobra.Command{Use: "delete-material KEY",
 		Short: "Delete imported material, making the key unusable",
 		Long: `Deletes imported material immediately, which makes the key unusable.
-If you have permission to list secrets, the output
+On a terminal, and if you have permission to list secrets, the output
 shows the secrets that are encrypted under the key. To see those secrets
 beforehand, run 'lockstep secret list --key KEY'.
 
@@ -265,7 +265,7 @@ beforehand, run 'lockstep secret list --key KEY'.
 	remove := func(c *client.Client, ctx context.Context, r *kms.DeleteImportedKeyMaterialRequest,
 		o ...client.Option) (*kms.KeyMaterialAnswer, error) {
 		answer, err := c.DeleteImportedKeyMaterial(ctx, r, o...)
-		if err != nil {
+		if err != nil || !a.MayReadForAdvice() {
 			return answer, err
 		}
 		if note := dependentSecrets(ctx, c, answer.KeyID); note != "" {

@@ -53,9 +53,9 @@ func (a commands) revoke() *cobra.Command {
 	r := &kms.RevokeKMIPClientRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "revoke NAME", Short: "Revoke a client's certificates",
 		Long: `Revokes a client's certificates. The revocation also applies to connections that
-are already open. To leave one certificate valid, specify it with --keep. The
-command warns you if there is no record that the client has used that
-certificate.`,
+are already open. To leave one certificate valid, specify it with --keep. On a
+terminal, the command warns you if there is no record that the client has used
+that certificate.`,
 		Example: "  lockstep kmip client revoke orders-db --keep 3f9a1c07be52\n" +
 			"  lockstep kmip client revoke orders-db"})
 	cmd.Flags().StringVar(&r.Keep, "keep", "", "certificate to keep, as printed by 'kmip client renew' and 'kmip "+
@@ -68,7 +68,7 @@ certificate.`,
 func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.RevokeKMIPClientRequest,
 	opts ...client.Option) (*kms.KMIPClientEntry, error) {
 	entry, err := c.RevokeKMIPClient(ctx, r, opts...)
-	if err != nil || len(entry.Certificates) == 0 {
+	if err != nil || len(entry.Certificates) == 0 || !a.MayReadForAdvice() {
 		return entry, err
 	}
 	isUsed := func(e kms.KMIPClientEntry) bool {

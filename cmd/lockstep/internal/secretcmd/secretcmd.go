@@ -47,10 +47,9 @@ specify. To keep the secret's other fields, use 'lockstep secret patch'.
   FIELD=@FILE  the contents of FILE; use \@ for a value that begins with @
   FIELD=-      standard input (a trailing newline is kept), or a hidden prompt
 
-The command warns you if the new version omits fields that the previous version
-had. To find these fields, it tries to read the previous version, so the audit
-log shows a read after the write. With JSON input or --random, this check runs
-only if the output goes to a terminal.
+If the output goes to a terminal, the command warns you when the new version
+omits fields that the previous version had. To find these fields, it tries to
+read the previous version, so the audit log shows a read after the write.
 
 If you omit --key, an existing secret is encrypted under the same key as before.
 A new secret is encrypted under alias/kv/MOUNT if that alias exists, and
@@ -64,10 +63,7 @@ otherwise under the managed key alias/aws/kv.`,
 	envFile := envFileFlag(cmd)
 	cli.KeyVar(cmd, &r.KeyID, "key", "encrypt under this key")
 	cmd.MarkFlagsMutuallyExclusive("in", "random", "env-file")
-	compare := false
 	fill := func(args []string) (err error) {
-		// Jobs that write whole values often may not read, and would be denied on every run.
-		compare = len(args) > 0 || len(*envFile) > 0 || a.Width() > 0
 		switch {
 		case cmd.Flags().Changed("env-file"):
 			r.Value, err = a.valueOfEnvFile(*envFile, args)
@@ -92,7 +88,7 @@ otherwise under the managed key alias/aws/kv.`,
 	return a.writeCommand(cmd, r, fill, func(c *client.Client, ctx context.Context, r *kms.PutSecretRequest,
 		o ...client.Option) (*kms.PutSecretAnswer, error) {
 		answer, err := c.PutSecret(ctx, r, o...)
-		if err == nil && compare {
+		if err == nil && a.MayReadForAdvice() {
 			a.sayDropped(ctx, c, r, answer)
 		}
 		return answer, err
