@@ -96,7 +96,15 @@ func TestReviewShowsConditionalAndIndirectAccess(t *testing.T) {
 	root.sees("key disallow k --user ann", "may still encrypt by assuming role/app")
 	root.sees("secret disallow kv/a/ --user ann", "may still read by assuming role/app")
 	root.sees("who-can k decrypt", "PRINCIPAL SOURCE POLICY STATEMENT GRANT ACCESS", "user/ann identity policy arn:",
-		"user/ann own - - conditional [1]", "user/ann yes role/app", "!bob", "!Warning")
+		"user/ann own - - conditional [1]", "user/ann by assuming role/app - - - yes", "!bob", "!Warning",
+		"EncryptionContext:app", "Not checked:")
+	_, rows, _ := strings.Cut(root.does("who-can k decrypt"), "\n")
+	for row := range strings.Lines(rows) {
+		if !strings.HasPrefix(row, "arn:") {
+			t.Errorf("a script would read this line as a principal: %q", row)
+		}
+	}
+	root.sees("who-can k decrypt -o json", "!Not checked:")
 	root.sees("who-can kv/a/ read", "user/ann", "!bob", "!Warning")
 	root.sees("who-can kv/a/bd read", "Warning")
 	root.sees("who-can nowhere get-object", "Warning")

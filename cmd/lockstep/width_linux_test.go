@@ -42,6 +42,17 @@ func TestTablesKeepAliasesAndAddresses(t *testing.T) {
 	}
 }
 
+func TestWhoCanHasATableOfRolesOnATerminal(t *testing.T) {
+	root := newRoot(t)
+	root.createsRole("app")
+	root.does("user create ann", "key create --alias k", "key allow k --role app")
+	root.piping(`{"Statement":{"Effect":"Allow","Action":"sts:*","Resource":"*"}}`).does("user policy put ann assume")
+	_, shown, _ := onScreen(t, root.env, "", "who-can", "k", "decrypt")
+	if _, table, _ := strings.Cut(shown, "BY ASSUMING"); !strings.Contains(table, "user/ann") {
+		t.Error(shown)
+	}
+}
+
 func TestFilesDoNotGarbleATerminal(t *testing.T) {
 	t.Parallel()
 	env := serveFiles(t)

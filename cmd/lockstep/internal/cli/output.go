@@ -33,6 +33,14 @@ func (a *App) Print(v any, table func(w io.Writer)) error {
 	return writeTable(a.Out, a.Width(), a.aimed(table))
 }
 
+// PrintNotes is like Print, for the prose that follows a table. It writes to standard error, so that a script does not
+// parse the prose as rows. With -o json it writes nothing.
+func (a *App) PrintNotes(notes func(w io.Writer)) {
+	if !a.WantsJSON() {
+		_ = writeTable(a.Err, a.Width(), a.aimed(notes)) // There is nowhere to report a failure.
+	}
+}
+
 // Draw is like Print, for output that is redrawn repeatedly. The parameter clear is written first, to erase the
 // previous output. On a terminal, lines end with CRLF, as raw mode requires.
 func (a *App) Draw(clear string, table func(w io.Writer)) error {

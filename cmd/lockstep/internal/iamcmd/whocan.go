@@ -24,7 +24,7 @@ func (a commands) whoCan() *cobra.Command {
 		Short: "List who may use a key, secret, folder or KMIP scope",
 		Long: `Lists everyone who may perform ACTION, directly or by assuming roles. Access is
 "conditional" if it depends on the request, such as its encryption context or
-source address. The conditions are printed below the tables. For other accounts,
+source address. The conditions go to standard error. For other accounts,
 only the principals named in the key policy or in grants are listed.
 
 For an action on secrets, such as read or list, KEY is a secret's name, or a
@@ -57,7 +57,15 @@ a scope (a named set of KMIP objects).
 			return err
 		}
 		a.warnOf(q.Action, answer.Warnings...)
-		return a.Print(answer, func(w io.Writer) { printWhoCan(w, answer) })
+		notes := footnotes{}
+		if err := a.Print(answer, func(w io.Writer) { a.printWhoCan(w, answer, notes) }); err != nil {
+			return err
+		}
+		a.PrintNotes(func(w io.Writer) {
+			notes.print(w)
+			printBullets(w, "Not checked:", answer.NotChecked)
+		})
+		return nil
 	}
 	return cli.Calls(cmd, kms.OpWhoCan.Name, kms.OpWhoCanAccess.Name)
 }
@@ -94,21 +102,22 @@ func (a commands) warnOf(action string, warnings ...string) {
 	}
 }
 
-func printWhoCan(w io.Writer, answer *kms.WhoCanAnswer) {
+func (a commands) printWhoCan(w io.Writer, answer *kms.WhoCanAnswer, notes footnotes) {
 	statements := map[[2]string]string{}
 	for _, v := range answer.Allowed {
 		statements[[2]string{v.PrincipalARN, v.PolicyID}] = statementLabel(&v)
 	}
-	notes := footnotes{}
 	var indirect []kms.PrincipalAccess
 	cli.Spare(w, "STATEMENT", "GRANT", "POLICY", "SOURCE")
 	cli.Row(w, "PRINCIPAL", "SOURCE", "POLICY", "STATEMENT", "GRANT", "ACCESS")
 	for _, p := range answer.Principals {
-		if len(p.Through) > 0 {
+		switch {
+		case len(p.Through) > 0 && a.Width() > 0:
 			indirect = append(indirect, p)
 			continue
-		}
-		if p.Type == "other-account" {
+		case len(p.Through) > 0: // A script would read the header of a second table as a principal.
+			p.Source, p.PolicyID, p.GrantID = "by assuming "+allow.Chain(p.Through), "", ""
+		case p.Type == "other-account":
 			p.Source = "another account or service"
 		}
 		cli.Row(w, p.Principal, p.Source, p.PolicyID, statements[[2]string{p.Principal, p.PolicyID}], p.GrantID,
@@ -121,8 +130,6 @@ func printWhoCan(w io.Writer, answer *kms.WhoCanAnswer) {
 	for _, p := range indirect {
 		cli.Row(w, p.Principal, notes.access(p.Access, p.Condition), allow.Chain(p.Through))
 	}
-	notes.print(w)
-	printBullets(w, "Not checked:", answer.NotChecked)
 	if answer.NextMarker != "" {
 		fmt.Fprintf(w, "There is more: --marker %s\n", answer.NextMarker)
 	}

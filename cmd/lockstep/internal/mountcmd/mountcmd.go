@@ -61,16 +61,16 @@ func given[T any](cmd *cobra.Command, flag string, value *T) *T {
 	return nil
 }
 
-func printMount(w io.Writer, m *kms.MountAnswer) {
+func (a commands) printMount(w io.Writer, m *kms.MountAnswer) {
 	cli.NonZeroPairs(w, "PATH", m.Path, "TYPE", m.Type, "DESCRIPTION", m.Description, "ENABLED", m.EnabledAt)
 	if m.Type == kms.MountKV {
 		cli.NonZeroPairs(w, "KV VERSION", m.KVVersion)
 		cli.Pairs(w, "MAX VERSIONS", m.MaxVersions, "DROP OLDEST", m.DropOldest, "CAS REQUIRED", m.CASRequired)
 	}
 	if m.KVVersion == 1 && m.MaxVersions == 0 && !m.DropOldest {
-		fmt.Fprintf(w, "\nWarning: a secret's 251st write is refused, and clients of KV version 1 cannot\n"+
-			"destroy old versions. To let writes destroy all but the last 10 values:\n"+
-			"  lockstep mount tune %s --max-versions 10 --drop-oldest\n", text.ShellWord(m.Path))
+		a.Remark("Warning: a secret's 251st write is refused, and clients of KV version 1 cannot destroy old " +
+			"versions. To let writes destroy all but the last 10 values, run 'lockstep mount tune " +
+			text.ShellWord(m.Path) + " --max-versions 10 --drop-oldest'.")
 	}
 	if m.VersionsAtRisk > 0 {
 		fmt.Fprintf(w, "\nVersions at risk: %d. Each is destroyed by the next write to its secret.\n", m.VersionsAtRisk)
@@ -109,7 +109,7 @@ without these flags and then use 'mount tune'.`,
 		return err
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateMount, (*client.Client).CreateMount), r, fill,
-		printMount)
+		a.printMount)
 }
 
 func (a commands) tune() *cobra.Command {
@@ -130,7 +130,7 @@ overwritten while the mount used KV version 1 are hidden from clients.`,
 	fill := withSettings(cmd, r)
 	cmd.MarkFlagsOneRequired("description", "max-versions", "cas-required", "drop-oldest", "kv-version")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateMount, (*client.Client).UpdateMount), r, fill,
-		printMount)
+		a.printMount)
 }
 
 func (a commands) describe() *cobra.Command {
@@ -138,7 +138,7 @@ func (a commands) describe() *cobra.Command {
 	cmd := &cobra.Command{Use: "describe PATH", Short: "Show a mount's settings",
 		Example: "  lockstep mount describe kv"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDescribeMount, (*client.Client).DescribeMount), r,
-		pathInto(&r.Path), printMount)
+		pathInto(&r.Path), a.printMount)
 }
 
 func (a commands) list() *cobra.Command {
