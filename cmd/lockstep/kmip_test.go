@@ -127,6 +127,28 @@ func TestKMIPClients(t *testing.T) {
 	n.gets(0, "kmip list --scope s", string(id.Bytes))
 }
 
+func TestKMIPRenewReplacesTheBundle(t *testing.T) {
+	n := newKMIPNode(t)
+	bundle := n.dir + "ca-bundle.pem"
+	rotate := func(status int, command, says string) string {
+		n.gets(status, "kmip client "+command+" --out "+n.dir, says)
+		for _, file := range []string{"key.pem", "cert.pem", "client.pem", "ca.pem"} {
+			os.Remove(n.dir + file)
+		}
+		content, _ := os.ReadFile(bundle)
+		return string(content)
+	}
+	first := rotate(0, "create shop --scope s", bundle)
+	if rotate(1, "renew shpo", "not_found") != first {
+		t.Error("a refused renewal changed the bundle")
+	}
+	if second := rotate(0, "renew shop", bundle); second == first || second == "" {
+		t.Errorf("the bundle was not replaced: %q", second)
+	}
+	mustSucceed(t, errors.Join(os.Remove(bundle), os.MkdirAll(bundle+"/obstacle", 0o700)))
+	rotate(0, "renew shop", "was not written")
+}
+
 func TestKMIPObjects(t *testing.T) {
 	n := newKMIPNode(t)
 	n.gets(0, "kmip client create shop --scope orders --out "+n.dir+"a", "")

@@ -35,6 +35,7 @@ type issuer struct {
 
 	address     string // where the node that responded serves KMIP
 	fingerprint [32]byte
+	bundle      []byte // the content of ca-bundle.pem; nil with --cert
 	written     []string
 	labels      []any // the label and path of each file
 }
@@ -59,11 +60,8 @@ func (i *issuer) fill(args []string) error {
 		return cli.UsageErrorf("--days must be between 1 and 3650")
 	}
 	files := []string{"cert.pem", "ca.pem"}
-	if i.certFile == "" {
-		files = append(files, "ca-bundle.pem")
-		if i.csrFile == "" {
-			files = append([]string{"key.pem", "client.pem"}, files...)
-		}
+	if i.certFile == "" && i.csrFile == "" {
+		files = append([]string{"key.pem", "client.pem"}, files...)
 	}
 	for _, file := range files {
 		if _, err := os.Lstat(i.path(file)); err == nil {
@@ -87,12 +85,14 @@ func issuing[R any](i *issuer, register cli.Method[R, kms.KMIPClientEntry]) cli.
 		switch {
 		case kms.IsRefusal(err) && i.isUnregistered(ctx, c):
 			i.discard()
+			return nil, err
 		case err != nil:
 			err = fmt.Errorf("%w; the certificate may have been registered anyway, so the files in %s are kept. They "+
 				"are valid if 'lockstep kmip client list' shows the certificate %x", err, i.dir, i.fingerprint[:6])
 		case i.address == "":
 			i.Remark("this node does not serve KMIP yet: set kmip_listen, usually to :5696")
 		}
+		i.replaceBundle()
 		if err == nil && entry.Suspended {
 			i.Remark(fmt.Sprintf("Warning: %s is suspended, so no certificate works until you run "+
 				"'lockstep access resume user/%[1]s'.", entry.Name))
@@ -146,8 +146,7 @@ func (i *issuer) prepare(ctx context.Context, c *client.Client) error {
 			file{"BOTH IN ONE", "client.pem", both, 0o600})
 	}
 	if signer != nil {
-		bundle := slices.Concat(ca, transport.CertPEM(signer))
-		files = append(files, file{"CA FOR TRUENAS", "ca-bundle.pem", bundle, 0o644})
+		i.bundle = slices.Concat(ca, transport.CertPEM(signer))
 	}
 	return i.write(files)
 }
@@ -192,6 +191,21 @@ func (i *issuer) write(files []file) error {
 		i.written, i.labels = append(i.written, i.path(f.name)), append(i.labels, f.label, i.path(f.name))
 	}
 	return nil
+}
+
+// replaceBundle writes ca-bundle.pem, which is public. Scripts that rotate only the other files leave an old one in the
+// folder. That may be in use, so it is replaced only after a request that was not refused.
+func (i *issuer) replaceBundle() {
+	if i.bundle == nil {
+		return
+	}
+	path := i.path("ca-bundle.pem")
+	_ = os.Remove(path) // A link is not followed, because it may lead to the system's CAs. WriteNew reports a failure.
+	if err := transport.WriteNew(path, i.bundle, 0o644); err != nil {
+		i.Remark("Warning: the CA file for TrueNAS was not written: " + cli.OneLine(err))
+		return
+	}
+	i.labels = append(i.labels, "CA FOR TRUENAS", path)
 }
 
 // discard removes the files of a certificate that was not registered, so that the command can be repeated.
