@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/operatorcmd"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 func TestAdviceLeadsToTheSameCluster(t *testing.T) {
@@ -40,6 +43,30 @@ func TestAdviceLeadsToTheSameCluster(t *testing.T) {
 	}))
 	if got := out.String(); !strings.Contains(got, "seal'") || !strings.Contains(got, "level --profile") {
 		t.Errorf("data must stay as it is, and a warning must not:\n%s", got)
+	}
+}
+
+// A node may suggest any command. Each one that calls the API must get the profile, and no command an unknown flag.
+func TestAdviceForEveryCommand(t *testing.T) {
+	t.Parallel()
+	n, dir := &node{}, t.TempDir()
+	env := serve(t, n)
+	saveFile(t, dir+"/profile.yaml", "addr: "+env["LOCKSTEP_ADDR"])
+	var advice []string // @ marks where the flag belongs.
+	visitRunnable(newRootCommand(cli.Streams{}), func(cmd *cobra.Command) {
+		if cmd.Annotations[cli.OperationKey] != "" || cmd.Flag("profile") != nil {
+			advice = append(advice, "'"+cmd.CommandPath()+"@'", "'"+cmd.CommandPath()+"@ -- x --help'")
+		} else {
+			advice = append(advice, "'"+cmd.CommandPath()+"'")
+		}
+	})
+	n.refuse = map[*kms.Operation]error{kms.OpDescribeKey: kms.Errorf(kms.CodeAccessDenied, "%s",
+		strings.ReplaceAll(strings.Join(advice, " "), "@", ""))}
+	_, _, said := lockstep(t, env, "", "key", "describe", testKey, "--profile", dir)
+	for _, one := range advice {
+		if want := strings.ReplaceAll(one, "@", " --profile "+dir); !strings.Contains(said, want) {
+			t.Error("the error lacks", want)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -46,6 +47,19 @@ func openTerminal(t *testing.T) (keyboard, screen *os.File) {
 	}
 	t.Cleanup(func() { screen.Close() })
 	return keyboard, screen
+}
+
+func TestAdviceInPreviewsAndCells(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	a := &cli.App{Streams: cli.Streams{In: terminal(t, "no\n"), Err: &out, Env: func(string) string { return "" }}}
+	mustSucceed(t, a.ClientFlags(cli.Group("lockstep", "", "")).ParseFlags([]string{"--profile", "p"}))
+	_, err := a.ConfirmChanges(func(w io.Writer) { io.WriteString(w, "To undo: 'lockstep key enable k'") }, "", "merge")
+	if err != nil || !strings.Contains(out.String(), "enable k --profile p'") {
+		t.Error(&out, err)
+	}
+	person{t, serve(t, &node{}), "secret"}.sees("custom-key-store create hsm --xks-endpoint https://127.0.0.1 "+
+		"--xks-access-key-id A --xks-secret-file - --site b", "--site b")
 }
 
 // Before a node loses its vote, a user at a terminal is shown the remaining fault tolerance and asked to confirm.

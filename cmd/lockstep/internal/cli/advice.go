@@ -26,13 +26,14 @@ func (a *App) Aim(text string) string {
 		return text
 	}
 	return advicePattern.ReplaceAllStringFunc(text, func(found string) string {
-		_, line, _ := strings.Cut(found, "lockstep ")
+		own, _, _ := strings.Cut(found, " -- ") // Nothing after -- is read as a flag.
+		_, line, _ := strings.Cut(own, "lockstep ")
 		words := strings.Fields(line)
 		cmd, _, _ := a.tree.Root().Find(words) // Without such a command, the result is a group above it.
 		if cmd == nil || cmd.Flag("profile") == nil || slices.Contains(words, "--help") {
 			return found
 		}
-		end := len(strings.TrimRight(found, " "))
+		end := len(strings.TrimRight(own, " "))
 		last := words[len(words)-1]
 		if f := cmd.Flag(strings.TrimPrefix(last, "--")); f != nil && last[0] == '-' && f.NoOptDefVal == "" {
 			end -= len(" " + last) // The reader is to add this flag's value.

@@ -43,7 +43,7 @@ func (a *App) ConfirmChanges(changes func(io.Writer), warning, action string) (b
 	if !a.CanAsk() {
 		return false, nil
 	}
-	changes(a.Err)
+	a.aimed(changes)(a.Err)
 	return a.Confirm("\n"+warning, action)
 }
 

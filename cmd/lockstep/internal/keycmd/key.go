@@ -140,7 +140,8 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 	}
 	cli.NonZeroPairs(w, "MATERIAL EXPIRES", k.ValidTo)
 	if k.NeedsApproval {
-		cli.Pairs(w, "DELETION", "held until approved; see 'lockstep approval list'", "NOT BEFORE", k.DeletionDate)
+		cli.Pairs(w, "DELETION", cli.Advice(w, "held until approved; see 'lockstep approval list'"),
+			"NOT BEFORE", k.DeletionDate)
 	} else {
 		cli.NonZeroPairs(w, "DELETED ON", k.DeletionDate)
 	}

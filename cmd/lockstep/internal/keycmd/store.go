@@ -138,7 +138,7 @@ func (a commands) storeCreate() *cobra.Command {
 			return cli.Run(cmd.Context(), a.App, (*client.Client).CreateCustomKeyStore, &b.request,
 				func(w io.Writer, answer *kms.CreateCustomKeyStoreAnswer) {
 					cli.Pairs(w, "KEY STORE ID", answer.CustomKeyStoreID, "STATE", kms.StoreDisconnected,
-						"NEXT", "lockstep custom-key-store connect "+answer.CustomKeyStoreID)
+						"NEXT", cli.Advice(w, "lockstep custom-key-store connect "+answer.CustomKeyStoreID))
 				})
 		},
 	}
