@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -30,10 +31,8 @@ func TestExamples(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/", "../examples/...")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	check(t, launch.Build(t.Context(), dir, "examples/..."))
+	check(t, launch.DependOn("../examples"))
 	env := append(environment(c), "AWS_ENDPOINT_URL_KMS="+c.Nodes[0].APIAddr, "AWS_ACCESS_KEY_ID="+c.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+c.SecretAccessKey,
 		"AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1", "AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE="+os.DevNull, "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "NO_PROXY=*")
 	run := func(input []byte, program []string, args ...string) (out []byte, err error) {
@@ -67,7 +66,7 @@ func TestExamples(t *testing.T) {
 	_, text, _ := strings.Cut(string(page), "```go\n")
 	text, _, _ = strings.Cut(text, "```\n")
 	check(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(text), 0o600))
-	build = exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/first", filepath.Join(dir, "main.go"))
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/first", filepath.Join(dir, "main.go"))
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("the program of docs/integrations/README.md: %v: %s", err, out)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -47,6 +48,7 @@ func newHSMPage(t *testing.T, needs ...string) hsmPage {
 func (h hsmPage) block(section string, i int) string {
 	deploy, err := filepath.Abs("../deploy")
 	check(h.t, err)
+	check(h.t, launch.DependOn(deploy))
 	return strings.NewReplacer("/usr/lib/vendor/libpkcs11.so", "/usr/lib/softhsm/libsofthsm2.so", "sha256", "sha1",
 		"/etc/lockstep", h.dir, "/etc/systemd", h.dir, "/usr/libexec/lockstep", h.dir, "/usr/share/lockstep", deploy,
 		"runuser -u lockstep -- ", "", "chgrp lockstep", "chgrp "+strconv.Itoa(os.Getgid()),

@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -441,6 +442,7 @@ func runPromtool(t *testing.T, args ...string) {
 	t.Helper()
 	cmd := exec.Command(need.Program(t, "promtool"), args...)
 	cmd.Dir = filepath.Dir(rulesFile)
+	check(t, launch.DependOn(cmd.Dir))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -33,6 +34,7 @@ type prometheus struct {
 func startPrometheus(t *testing.T, addrs []string, flags ...string) prometheus {
 	t.Helper()
 	binary, dir := need.Program(t, "prometheus"), t.TempDir()
+	check(t, launch.DependOn(rulesFile))
 	rules, err := filepath.Abs(rulesFile)
 	if err != nil {
 		t.Fatal(err)

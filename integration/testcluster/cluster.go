@@ -569,6 +569,7 @@ var binary struct {
 func Binary(tb testing.TB) string {
 	tb.Helper()
 	if built := os.Getenv("LOCKSTEP_TEST_BINARY"); built != "" {
+		launch.NeverCache()
 		return built
 	}
 	binary.Do(func() {

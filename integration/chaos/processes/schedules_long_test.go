@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 func TestSchedules(t *testing.T) {
@@ -47,8 +48,9 @@ func TestSites(t *testing.T) {
 	trial, err := New(Programs{}, 1, io.Discard)
 	must(t, err)
 	must(t, trial.Close())
-	programs := Programs{Current: t.TempDir() + "/lockstep"}
-	must(t, run("go", "build", "-o", programs.Current, "../../../cmd/lockstep"))
+	dir := t.TempDir()
+	must(t, launch.Build(t.Context(), dir, "cmd/lockstep"))
+	programs := Programs{Current: dir + "/lockstep"}
 	for name, events := range map[string][]string{
 		"both-write":     {"site tried-within-bound", "site failed-over", "site fenced", "site switched-over"},
 		"cut-past-bound": {"site tried-within-bound", "site tried-past-bound", "slip failover-out-of-order"},

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/netns"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 // Programs holds the paths of the binaries that the machines run.
@@ -32,14 +33,13 @@ type Programs struct {
 // Build builds the current and earlier releases of the module that contains the working directory. The current binary
 // goes into dir.
 func Build(dir string) (p Programs, err error) {
-	mod, err := exec.Command("go", "env", "GOMOD").Output()
+	root, err := launch.Root()
 	if err != nil {
 		return p, err
 	}
-	root := filepath.Dir(string(mod))
 	p.Current = filepath.Join(dir, "lockstep")
-	if err := run("go", "build", "-C", root, "-o", p.Current, "./cmd/lockstep"); err != nil {
-		return p, fmt.Errorf("run this inside Lockstep's source: %w", err)
+	if err := launch.Build(context.Background(), dir, "cmd/lockstep"); err != nil {
+		return p, err
 	}
 	for release := 1; release < chaos.ThisRelease; release++ {
 		program, err := testcluster.BuildRelease(root, testcluster.Commits[release])

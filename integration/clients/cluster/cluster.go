@@ -82,6 +82,7 @@ func Main(m *testing.M) {
 		os.Unsetenv(name)
 	}
 	status := m.Run()
+	launch.NeverCache() // The product and its manual are outside this module.
 	shared.Lock()
 	for _, c := range shared.clusters {
 		if c == nil {

@@ -34,7 +34,8 @@ func Root() (string, error) {
 	return "", err
 }
 
-// Build compiles programs of the product's module, such as "cmd/lockstep", into dir.
+// Build compiles programs of the product's module, such as "cmd/lockstep", into dir. In a test, a change to their
+// source invalidates the cached result.
 func Build(ctx context.Context, dir string, programs ...string) error {
 	root, err := Root()
 	if err != nil {
@@ -43,17 +44,17 @@ func Build(ctx context.Context, dir string, programs ...string) error {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return err
 	}
+	var packages []string
+	for _, program := range programs {
+		packages = append(packages, "./"+program)
+	}
+	if err := dependOnSource(ctx, root, packages); err != nil {
+		return err
+	}
 	// Leaving out the debug information halves the time of linking.
 	args := []string{"build", "-ldflags=-w", "-o", dir + string(filepath.Separator)}
-	for _, program := range programs {
-		args = append(args, "./"+program)
-	}
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir, cmd.Env = root, append(os.Environ(), "GOWORK=off")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("building %s: %w\n%s", strings.Join(programs, ", "), err, out)
-	}
-	return nil
+	_, err = runGo(ctx, root, append(args, packages...))
+	return err
 }
 
 // LeanHTTP names the only LOCKSTEP_* variable that child processes inherit from a test. It lets the same test run with

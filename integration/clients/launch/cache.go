@@ -1,0 +1,1 @@
+../../../internal/testutil/launch/cache.go
