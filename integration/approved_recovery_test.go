@@ -2,6 +2,7 @@ package integration
 
 import (
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
@@ -10,18 +11,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-func (w *takenOver) enableApprovals(cl *client.Client) {
+func enableApprovals(t *testing.T, cl *client.Client, shares []string) {
 	q := servicetest.EnableApprovalsRequest()
-	for _, share := range w.c.Shares {
+	for _, share := range shares {
 		q.KeyShares = append(q.KeyShares, kms.SensitiveString(share))
 	}
-	_, err := cl.EnableApprovals(background(w.t), q)
-	check(w.t, err)
+	_, err := cl.EnableApprovals(background(t), q)
+	check(t, err)
 }
 
 func TestRejoinEnablesApprovalsBeforeItGivesUp(t *testing.T) {
 	t.Parallel()
-	w := startTakenOver(t, func(w *takenOver) { w.enableApprovals(w.a[1].Client()) })
+	w := startTakenOver(t, func(w *takenOver) { enableApprovals(t, w.a[1].Client(), w.c.Shares) })
 	w.a[1].Start()
 	giveUp := rejoinA + " --give-up " + w.a[0].Name + " --give-up " + w.a[2].Name
 	w.says(giveUp+" --dry-run", w.c.Shares, "approvals of the cluster")
@@ -35,11 +36,14 @@ func TestGivingUpAndRollingBackNeedApproval(t *testing.T) {
 	shares, cl := w.c.Shares, w.b.Client()
 	backup := filepath.Join(t.TempDir(), "before.backup")
 	w.mustRun("lockstep operator snapshot save "+backup, nil)
-	w.enableApprovals(cl)
-	approve := func() {
+	enableApprovals(t, cl, shares)
+	// The wording of an effect is a stored format, because a request is found by its hash.
+	approve := func(effect string) {
 		pending, err := cl.ListApprovals(background(t), &ceremony.ListApprovalsRequest{})
 		check(t, err)
-		t.Logf("%s", pending.Statement(true))
+		if statement := pending.Statement(true); !regexp.MustCompile("\nEffect: " + effect + "\n").Match(statement) {
+			t.Errorf("no effect matches %q:\n%s", effect, statement)
+		}
 		for _, name := range []string{"a", "b"} {
 			_, err = cl.ApproveRequests(background(t), servicetest.SignApprovals(pending, name, true))
 			check(t, err)
@@ -51,7 +55,7 @@ func TestGivingUpAndRollingBackNeedApproval(t *testing.T) {
 	both := giveUp + " --give-up " + w.a[2].Name
 	w.says(both+" --dry-run", shares, "WOULD GIVE UP")
 	w.mustRefuse(both, shares, "approval_required")
-	approve()
+	approve(`Give up all of former state \S+: node node-0`)
 	w.mustRefuse(giveUp, shares, "approval_required")
 	if w.wantUnmerged(w.a...); w.decryptLate(w.b) == nil {
 		t.Fatal("a refused rejoin has merged a key")
@@ -65,7 +69,8 @@ func TestGivingUpAndRollingBackNeedApproval(t *testing.T) {
 	w.says(restore+" --drill", shares, "approvals are off")
 	w.says(restore+" --collect", shares[:2], "2 of 3")
 	w.mustRefuse(restore+" --collect", shares[2:3], "approval_required")
-	approve()
+	approve(`Roll the cluster back to [\d-]{10}T[\d:]{8}Z \(index \d+\.\d+\), undo all later revocations, ` +
+		`and destroy all later data after 30 days unless it is merged: backup [0-9a-f]{64}`)
 	w.says(restore+" --collect", shares[2:3], "restored")
 	w.mustRun("lockstep operator unseal --addr "+w.b.APIAddr, shares[:3])
 	w.b.WaitServing()

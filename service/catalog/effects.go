@@ -18,7 +18,7 @@ import (
 )
 
 // Effects describes the irreversible part of a transaction. It is derived from the writes alone, so no operation can
-// omit it. Approvers sign these texts, so changing one voids the pending approvals. Users' names always come last.
+// omit it. The texts are a stored format, because requests are found by their hash. Users' names always come last.
 type Effects struct {
 	Destroys  []string // losses that no approved retention limit or expiry date covers
 	Endangers []string // settings that lead to a loss, or that cannot be undone
