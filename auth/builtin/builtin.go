@@ -1,5 +1,5 @@
 // Package builtin defines the managed policies that every account has. They are not stored: each is derived from the
-// operation table, so it covers the operations that a later release adds.
+// operation table, and a test compares it with a list in testdata, so that each added action is a decision.
 package builtin
 
 import (
