@@ -42,12 +42,16 @@ func startNewestWorld(t *testing.T) *world {
 }
 
 // TestRelease4SavesThisRelease checks that release 4's command saves a backup that this release can restore.
-func TestRelease4SavesThisRelease(t *testing.T) {
+func TestRelease4SavesThisRelease(t *testing.T) { savesThisRelease(t, 4) }
+
+func TestRelease5SavesThisRelease(t *testing.T) { savesThisRelease(t, 5) }
+
+func savesThisRelease(t *testing.T, release int) {
 	t.Parallel()
 	c := startNewestWorld(t).c
 	file := filepath.Join(t.TempDir(), "backup")
 	for _, verb := range []string{"save", "verify", "inspect"} {
-		if said, err := snapshotOfRelease(t, 4, c, verb, file); err != nil {
+		if said, err := snapshotOfRelease(t, release, c, verb, file); err != nil {
 			t.Fatalf("%s: %v: %s", verb, err, said)
 		}
 	}

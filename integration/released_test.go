@@ -43,6 +43,10 @@ type kept struct {
 	AccessKeyID     string    `json:"access_key_id"`
 	SecretAccessKey string    `json:"secret_access_key"`
 	transcript
+
+	// From release 5 on:
+	LostCredential *kms.AccessKeyAnswer `json:"lost_credential,omitempty"` // waits in an open item
+	FormerShares   []string             `json:"former_shares,omitempty"`   // open the node's former state
 }
 
 // histories maps each archived directory to the Raft settings that produced it.
@@ -102,6 +106,10 @@ func restoreKept(t *testing.T, release int) {
 	})
 	c.Unseal()
 	k.withoutSessions().askAgain(t, c, c.Nodes[0])
+	if release >= 5 {
+		finishRejoin(t, c, k.LostCredential)
+		destroyWithApproval(t, c.Client(), "kv/approved", "a", "b") // A restore keeps approvers, but drops requests.
+	}
 }
 
 // unpackKept extracts an archived directory into dir and returns its known.json.
@@ -114,10 +122,10 @@ func unpackKept(t *testing.T, archive, dir string) (k kept) {
 	return k
 }
 
-// oldNode prepares a one-node cluster whose directory also holds the node's certificate, under own/.
+// oldNode prepares a cluster, by default of one node. Each node's directory also holds its certificate, under own/.
 func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcluster.Node) {
 	t.Helper()
-	o.Nodes, o.Stopped, o.TLS = 1, true, true
+	o.Nodes, o.Stopped, o.TLS = max(o.Nodes, 1), true, true
 	change := o.Config
 	o.Config = func(i int, cfg *config.Node) {
 		configureForWorld(i, cfg)
@@ -136,11 +144,18 @@ func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcl
 func keepDirectory(t *testing.T, release int, archive string, raft func(*config.Raft)) {
 	t.Helper()
 	proxy := startKeyStoreProxy(t)
-	c, n := oldNode(t, testcluster.Options{Processes: true,
+	nodes := 1
+	if release >= 5 {
+		nodes = 3
+	}
+	c, n := oldNode(t, testcluster.Options{Nodes: nodes, Processes: true,
 		Binary: testcluster.Release(t, testcluster.Commits[release]),
 		Config: func(_ int, cfg *config.Node) {
 			raft(&cfg.Raft)
 			configureForRelease(t, release, proxy, cfg)
+			if nodes > 1 {
+				cfg.Site = "" // until after the rejoin
+			}
 		}})
 	must := func(err error) {
 		t.Helper()
@@ -151,26 +166,43 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*config.
 	life := transport.Validity{For: 100 * 365 * 24 * time.Hour}
 	ca, err := transport.NewCA(fmt.Sprint("of release ", release), life)
 	must(err)
-	must(ca.Save(filepath.Join(n.Dir, "own")))
-	pair, err := ca.IssueNode(n.Name, []string{"127.0.0.1"}, life)
-	must(err)
-	must(pair.Save(n.Config.PeerTLS.CertFile, n.Config.PeerTLS.KeyFile))
-	n.Start()
+	for _, n := range c.Nodes {
+		must(ca.Save(filepath.Join(n.Dir, "own")))
+		pair, err := ca.IssueNode(n.Name, []string{"127.0.0.1"}, life)
+		must(err)
+		must(pair.Save(n.Config.PeerTLS.CertFile, n.Config.PeerTLS.KeyFile))
+		n.Start()
+	}
 	c.Init()
 	c.Unseal()
+	formerShares := c.Shares
+	var lost *kms.AccessKeyAnswer
+	before := 0 // the number of audit records whose events openDirectory does not repeat
+	if release >= 5 {
+		lost = keepRejoin(t, c)
+		before = len(readTrail(t, n))
+		n.Config.Site = worldSite
+		n.Config.Peers = n.Config.Peers[:1]
+		n.Configure(n.Config)
+		n.Start()
+		c.Unseal()
+	}
 	w := newWorld(t, c, oidctest.New(t))
 	files := []string{"known.json", "audit.jsonl", "own/" + transport.CACertFile, "own/node.pem", "own/node-key.pem",
 		"data"}
 	if release >= 2 {
 		w.addLevels(release, proxy)
+		if release >= 5 {
+			keepApprovals(t, c)
+		}
 		var saved bytes.Buffer
 		must(c.Client().SaveSnapshot(background(t), &saved))
 		must(os.WriteFile(filepath.Join(n.Dir, keptBackup), saved.Bytes(), 0o600))
 		files = append(files, keptBackup)
 	}
-	released.CheckPromisesOf(t, release, "audit", recordFields(t, n, 0))
+	released.CheckPromisesOf(t, release, "audit", recordFields(t, n, before))
 	must(n.Stop())
-	k := kept{time.Now().UTC(), c.Shares, c.AccessKeyID, c.SecretAccessKey, w.transcript}
+	k := kept{time.Now().UTC(), c.Shares, c.AccessKeyID, c.SecretAccessKey, w.transcript, lost, formerShares}
 	raw, err := json.MarshalIndent(k, "", " ")
 	must(err)
 	must(os.WriteFile(filepath.Join(n.Dir, "known.json"), raw, 0o600))
@@ -285,9 +317,17 @@ func openDirectory(t *testing.T, release int, archive string) {
 	if err != nil || len(found.Events) != 1 {
 		t.Errorf("in the audit trail of then: %+v, %v", found, err)
 	}
+	if release >= 5 {
+		readFormerState(t, c, k.FormerShares)
+		finishRejoin(t, c, k.LostCredential)
+		finishApprovals(t, c)
+	}
 	w := newWorld(t, c, oidctest.New(t)) // in addition to the existing data
 	if release >= 2 {
 		w.addLevels(release, proxy)
+		if release >= 5 {
+			keepApprovals(t, c)
+		}
 		check(t, c.Client().SaveSnapshot(background(t), io.Discard))
 	}
 	if *keep != release { // Otherwise the release itself has just written the file.

@@ -115,7 +115,8 @@ func TestTable(t *testing.T) {
 // TestReleasedLevelsAreClosed checks that a released level has the features that its release knows. Nodes of that
 // release claim the level, so they would be sent any addition to it, and could not read it.
 func TestReleasedLevelsAreClosed(t *testing.T) {
-	closed := map[uint32]string{2: "3cb171e1fc561c92", 3: "dccf983de00159bc", 4: "8e52c93ccb68f64e"}
+	closed := map[uint32]string{2: "3cb171e1fc561c92", 3: "dccf983de00159bc", 4: "8e52c93ccb68f64e",
+		5: "2f0e14fe88bd2feb"}
 	for level := uint32(fsm.FirstLevel + 1); level <= released.Last; level++ {
 		var features []string
 		for _, f := range Table {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
@@ -19,10 +20,11 @@ const (
 	Release2 = "35f0dffa2f17c49c54e2611e2f4922d3cb75071c"
 	Release3 = "bbd71e2e8f08cff2c9eda473ef9059cf0eaaeea6"
 	Release4 = "24c612c133542276f1a92ed8705ea070aba895e3"
+	Release5 = "a641b8c08820694c3102405c01514fe87bf211b9"
 )
 
 // Commits maps each release number to its commit.
-var Commits = map[int]string{1: Release1, 2: Release2, 3: Release3, 4: Release4}
+var Commits = map[int]string{1: Release1, 2: Release2, 3: Release3, 4: Release4, 5: Release5}
 
 // ErrNoHistory says that an earlier release cannot be built from this copy of the source.
 var ErrNoHistory = errors.New("the source of an earlier release is missing")
@@ -32,8 +34,8 @@ var ErrNoHistory = errors.New("the source of an earlier release is missing")
 func Release(tb testing.TB, commit string) string {
 	tb.Helper()
 	path, err := BuildRelease(released.SourceDir(tb), commit)
-	if errors.Is(err, ErrNoHistory) && os.Getenv("CI") == "" {
-		tb.Skip(err)
+	if errors.Is(err, ErrNoHistory) {
+		need.Missing(tb, "%v", err)
 	}
 	must(tb, err)
 	return path

@@ -1,4 +1,4 @@
-// Goapi generates a test file that uses every exported name of package api/client, and every type in their signatures.
+// Goapi generates a test file that uses every exported name of the five public packages.
 // If a later change breaks that API, the test file stops compiling. Run goapi in a checkout of a release:
 //
 //	go run api/client/testdata/goapi.go NAME > api/client/NAME_test.go
@@ -23,17 +23,28 @@ const (
 	root   = module + "api/client"
 )
 
+var public = []string{root, module + "api/wire", module + "kms", module + "kms/ceremony", module + "kms/redact"}
+
 func main() {
 	log.SetFlags(0)
 	if len(os.Args) != 2 {
 		log.Fatal("usage: goapi NAME")
 	}
-	pkg, err := load()
+	loaded, err := load()
 	if err != nil {
 		log.Fatal(err)
 	}
-	w := &writer{aliases: map[string]string{}, seen: map[*types.TypeName]bool{}, packages: map[string]bool{}}
-	w.exported(pkg)
+	w := &writer{seen: map[*types.TypeName]bool{}}
+	for _, path := range public {
+		pkg, err := loaded.Import(path)
+		if err != nil {
+			log.Fatal(err)
+		}
+		w.exported(pkg)
+	}
+	for i := 0; i < len(w.named); i++ {
+		w.members(w.named[i])
+	}
 	text, err := format.Source([]byte(w.file(os.Args[1])))
 	if err != nil {
 		log.Fatal(err)
@@ -41,8 +52,8 @@ func main() {
 	os.Stdout.Write(text)
 }
 
-// load returns the type information of package api/client, read from the compiler's export data.
-func load() (*types.Package, error) {
+// load returns the type information of package api/client and its imports, read from the compiler's export data.
+func load() (types.Importer, error) {
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}}={{.Export}}", root)
 	list.Stderr = os.Stderr
 	out, err := list.Output()
@@ -54,55 +65,41 @@ func load() (*types.Package, error) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), "=")
 		files[path] = file
 	}
-	return importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }).Import(root)
+	open := func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }
+	return importer.ForCompiler(token.NewFileSet(), "gc", open), nil
 }
 
 // writer collects the declarations of the generated file.
 type writer struct {
-	aliases  map[string]string // maps a type such as wire.SealStatus to its alias in package client
-	seen     map[*types.TypeName]bool
-	named    []*types.TypeName // the module's types that the API refers to, in order of discovery
-	packages map[string]bool   // unused
-	uses     []string
+	seen  map[*types.TypeName]bool
+	named []*types.TypeName // the module's types that the API refers to, in order of discovery
+	uses  []string
 }
 
 // text returns the spelling of t in the generated file.
 func (w *writer) text(t types.Type) string {
-	s := types.TypeString(t, func(p *types.Package) string { return p.Name() })
-	for from, to := range w.aliases {
-		s = strings.ReplaceAll(s, from, to)
-	}
-	return s
+	return types.TypeString(t, (*types.Package).Name)
 }
 
 func (w *writer) use(name string, t types.Type) {
 	w.uses = append(w.uses, "var _ "+w.text(t)+" = "+name)
 }
 
-// exported adds a use of each exported name of pkg, and of the members and constants of the types they refer to.
+// exported adds a use of each exported name of pkg.
 func (w *writer) exported(pkg *types.Package) {
-	scope := pkg.Scope()
-	for _, name := range scope.Names() {
-		if o, ok := scope.Lookup(name).(*types.TypeName); ok && o.IsAlias() && o.Exported() {
-			if of, ok := types.Unalias(o.Type()).(*types.Named); ok {
-				w.aliases[of.Obj().Pkg().Name()+"."+of.Obj().Name()] = pkg.Name() + "." + name
-			}
-		}
-	}
-	for _, name := range scope.Names() {
-		o := scope.Lookup(name)
+	for _, name := range pkg.Scope().Names() {
+		o := pkg.Scope().Lookup(name)
 		if !o.Exported() {
 			continue
 		}
 		w.reach(o.Type())
-		if _, isType := o.(*types.TypeName); !isType {
-			w.use(pkg.Name()+"."+name, o.Type())
+		name = pkg.Name() + "." + name
+		if typeName, ok := o.(*types.TypeName); !ok {
+			w.use(name, types.Default(o.Type()))
+		} else if typeName.IsAlias() {
+			w.use("*new("+name+")", types.Unalias(o.Type()))
 		}
 	}
-	for i := 0; i < len(w.named); i++ {
-		w.members(w.named[i])
-	}
-	w.constants()
 }
 
 // reach adds to w.named every exported type of this module that occurs in t.
@@ -166,31 +163,15 @@ func withReceiver(receiver types.Type, s *types.Signature) types.Type {
 	return types.NewSignatureType(nil, nil, nil, types.NewTuple(params...), s.Results(), s.Variadic())
 }
 
-// constants adds a use of each exported constant whose type is in w.named.
-func (w *writer) constants() {
-	for _, o := range w.named {
-		var all []string
-		for _, name := range o.Pkg().Scope().Names() {
-			if c, ok := o.Pkg().Scope().Lookup(name).(*types.Const); ok && c.Exported() && types.Identical(c.Type(), o.Type()) {
-				all = append(all, o.Pkg().Name()+"."+name)
-			}
-		}
-		if len(all) > 0 {
-			w.uses = append(w.uses, "var _ = []"+w.text(o.Type())+"{"+strings.Join(all, ", ")+"}")
-		}
-	}
-}
-
 // file returns the source text of the generated file.
 func (w *writer) file(release string) string {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "// Code generated by api/client/testdata/goapi.go in a checkout of %s. DO NOT EDIT.\n\n", release)
 	fmt.Fprintf(&b, "package client_test\n\nimport (\n")
 	uses := strings.Join(w.uses, "\n")
-	for _, path := range []string{
-		"context", "crypto/tls", "encoding/json", "fmt", "io", "log/slog", "net/http", "time", "",
-		root, module + "api/wire", module + "kms", module + "kms/ceremony", module + "kms/redact",
-	} {
+	standard := []string{"context", "crypto/ed25519", "crypto/tls", "embed", "encoding/json", "fmt", "io", "iter",
+		"log/slog", "net/http", "net/url", "reflect", "time", ""}
+	for _, path := range append(standard, public...) {
 		if name := path[strings.LastIndex(path, "/")+1:]; path == "" {
 			fmt.Fprintln(&b)
 		} else if strings.Contains(uses, name+".") {
