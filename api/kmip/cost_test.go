@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/lockstep-kms/lockstep/api/door/costtest"
 	"github.com/lockstep-kms/lockstep/api/kmip/ttlv"
@@ -56,7 +57,9 @@ func awkwardMessages(yield func(string, []byte) bool) {
 	}
 }
 
-func TestCostOfMessages(t *testing.T) {
+func TestCostOfMessages(t *testing.T) { synctest.Test(t, testCostOfMessages) }
+
+func testCostOfMessages(t *testing.T) {
 	w := costtest.New(t)
 	n := open(t, w.Cluster, w.Node, w.Door)
 	name := strings.Repeat("n", 64) // Every audit record repeats the name and the scope.

@@ -19,7 +19,7 @@ func partedRole(t *testing.T) (*walkRun, *walkSide) {
 	f := newWalkFixture(t, fsm.NewestLevel, func(f *walkFixture) {
 		f.tenants().NewRole(t, "jobs", st.TrustPolicy(ownARN("root")), "")
 	})
-	here, there := newWalkSide(t, f.Fork(), "here", f.key), newWalkSide(t, f.Fork(), "there", f.key)
+	here, there := newWalkSide(t, f.Fork(t), "here", f.key), newWalkSide(t, f.Fork(t), "there", f.key)
 	here.node.SetFaults(st.Faults{ReadStaged: func(_ context.Context, _ *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (bool, error)) (uint64, error) {
 		_, err := read(there.node.Catalog.View())

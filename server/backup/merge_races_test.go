@@ -27,7 +27,7 @@ func (w *world) mergeBeside(f *archive.File, op *kms.Operation, request any) {
 
 func TestMergeDoesNotEnableAKeyThatIsDisabledMeanwhile(t *testing.T) {
 	w := newWorld(t)
-	lost := worldOf(t, w.Fork())
+	lost := worldOf(t, w.Fork(t))
 	ciphertext := lost.rotate(w.key)
 	w.mergeBeside(lost.save(), kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
 	w.decrypts(kms.CodeKeyDisabled, ciphertext)
@@ -38,7 +38,7 @@ func TestMergeDoesNotEnableAKeyThatIsDisabledMeanwhile(t *testing.T) {
 func TestMergeDoesNotUndeleteAVersionThatIsDeletedMeanwhile(t *testing.T) {
 	w := newWorld(t)
 	w.putSecret("kv/a", "leaked")
-	lost := worldOf(t, w.Fork())
+	lost := worldOf(t, w.Fork(t))
 	lost.putSecret("kv/a", "lost")
 	w.mergeBeside(lost.save(), kms.OpDeleteSecretVersions, &kms.SecretVersionsRequest{Name: "kv/a", Versions: []int{1}})
 	w.secretIs("kv/a", "-", "lost")
@@ -62,7 +62,7 @@ func TestKeyStoreIsNotDeletedUnderAMergedKey(t *testing.T) {
 
 func TestMergeRefusesABackupOfAHigherLevel(t *testing.T) {
 	w := worldAt(t, 2)
-	lost := worldOf(t, w.Fork())
+	lost := worldOf(t, w.Fork(t))
 	lost.TakeLevel()
 	key := lost.node.CreateKey(w.Root)
 	higher := lost.save()

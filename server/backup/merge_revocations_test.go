@@ -16,7 +16,7 @@ import (
 
 // leaveBehind makes w take over, and returns the history that it goes on without.
 func (w *world) leaveBehind() *world {
-	lost := worldOf(w.t, w.Fork())
+	lost := worldOf(w.t, w.Fork(w.t))
 	lost.key = w.key
 	lost.Advance(time.Second)
 	w.Advance(2 * time.Second)

@@ -50,7 +50,7 @@ func (w *world) diverge(common, there, here string) *archive.File {
 	w.t.Helper()
 	w.write("kv/other", "makes the managed key")
 	w.play(common)
-	lost := worldOf(w.t, w.Fork())
+	lost := worldOf(w.t, w.Fork(w.t))
 	lost.play(there)
 	w.Advance(time.Duration(lost.Now()-w.Now())*time.Millisecond + time.Second)
 	w.beginFailoverEpoch()

@@ -37,7 +37,7 @@ type walkFixture struct {
 
 func newWalkFixture(t *testing.T, level uint32, build func(*walkFixture)) *walkFixture {
 	w := worldAt(t, level)
-	f := &walkFixture{walkSide: newWalkSide(t, w.Fork(), "", w.key)}
+	f := &walkFixture{walkSide: newWalkSide(t, w.Fork(t), "", w.key)}
 	build(f)
 	return f
 }

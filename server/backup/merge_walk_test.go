@@ -157,7 +157,7 @@ func (f *walkFixture) lostSide(t *testing.T, changes []*walkChange) *walkSide {
 		if f.lost != nil {
 			f.lost.node.Catalog.Seal()
 		}
-		f.lost, f.lostChanges = newWalkSide(f.t, f.Fork(), "there", f.key), changes
+		f.lost, f.lostChanges = newWalkSide(f.t, f.Fork(f.t), "there", f.key), changes
 		f.lost.t = t
 		f.lost.apply(changes...)
 	}
@@ -188,7 +188,7 @@ func closures(before, after facts) []fact {
 }
 
 func (s walkScenario) run(t *testing.T) {
-	here, there := newWalkSide(t, s.fixture.Fork(), "here", s.fixture.key), s.fixture.lostSide(t, s.there)
+	here, there := newWalkSide(t, s.fixture.Fork(t), "here", s.fixture.key), s.fixture.lostSide(t, s.there)
 	// Other tests cover the archive, which would take most of this test's time.
 	here.node.SetFaults(st.Faults{ReadStaged: func(_ context.Context, _ *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (bool, error)) (uint64, error) {

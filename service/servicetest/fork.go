@@ -1,13 +1,17 @@
 package servicetest
 
-import "github.com/lockstep-kms/lockstep/fsm"
+import (
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+)
 
 // Fork returns a cluster without nodes that has c's log so far and then goes its own way, as a site does that a
-// failover leaves behind.
-func (c *Cluster) Fork() *Cluster {
+// failover leaves behind. Its nodes are freed when t ends.
+func (c *Cluster) Fork(t testing.TB) *Cluster {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	fork := &Cluster{t: c.t, Root: c.Root, seal: c.seal, share: c.share, state: fsm.New(fsm.Options{}), now: c.now}
+	fork := &Cluster{t: t, Root: c.Root, seal: c.seal, share: c.share, state: fsm.New(fsm.Options{}), now: c.now}
 	for _, entry := range c.log {
 		fork.append(entry.Data)
 	}

@@ -155,8 +155,9 @@ func (c *Clock) Now() time.Time { return time.UnixMilli(c.Millis.Load()) }
 func (c *Clock) Advance(d time.Duration) { c.Millis.Add(d.Milliseconds()) }
 
 // Main runs the tests of a package with less frequent garbage collection. The tests allocate a lot but keep a small
-// heap, so by default the collector would run very often.
+// heap, so by default the collector would run very often. The limit bounds the few tests with a large heap.
 func Main(m *testing.M) {
 	debug.SetGCPercent(800)
+	debug.SetMemoryLimit(400 << 20)
 	m.Run()
 }

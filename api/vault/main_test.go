@@ -1,0 +1,9 @@
+package vault
+
+import (
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+func TestMain(m *testing.M) { servicetest.Main(m) }
