@@ -1,13 +1,12 @@
 package service_test
 
 import (
-	"bytes"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -158,11 +157,12 @@ func TestObserverOfScheduledWork(t *testing.T) {
 }
 
 // A call that panics is counted, is audited and releases everything it holds. The panic propagates to the door.
-func TestPanic(t *testing.T) {
+func TestPanic(t *testing.T) { synctest.Test(t, testPanic) }
+
+func testPanic(t *testing.T) {
 	o := &observed{}
-	var log bytes.Buffer
 	c := servicetest.New(t)
-	n := c.Node(servicetest.Options{Observer: o, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	n := c.Node(servicetest.Options{Observer: o})
 	key := n.CreateKey(c.Root)
 	o.take()
 	n.SetFaults(servicetest.Faults{Confirm: func() error { panic("in the middle") }})
@@ -182,8 +182,9 @@ func TestPanic(t *testing.T) {
 	if last := records[len(records)-1]; last["requestID"] != call.RequestID || last["errorCode"] != string(kms.CodeInternal) {
 		t.Errorf("the last record is %v", last)
 	}
+	began := time.Now()
 	n.Catalog.Seal()
-	if strings.Contains(log.String(), "in vain") {
-		t.Errorf("sealing waited for the call that panicked: %s", &log)
+	if waited := time.Since(began); waited > 0 {
+		t.Errorf("sealing waited %v for the call that panicked", waited)
 	}
 }

@@ -40,11 +40,11 @@ func TestAdviceForMissingNodes(t *testing.T) {
 		health             *wire.HealthAnswer
 		failure, want, not string
 	}{
-		"a leader":  {led, "refused", "operator remove", "recover"},
+		"a leader":  {led, "refused", "operator remove", "failover"},
 		"no leader": {&wire.HealthAnswer{Initialized: true}, "refused", "operator failover", "remove"},
 		"sealed, alone": {&wire.HealthAnswer{Initialized: true, Sealed: true}, "refused",
 			"operator failover", "remove"},
-		"forming":   {&wire.HealthAnswer{}, "refused", "keep their data", "recover"},
+		"forming":   {&wire.HealthAnswer{}, "refused", "keep their data", "failover"},
 		"no answer": {nil, "refused", "keep their data", "remove"},
 		"expired":   {led, expired, "cert renew", "remove"},
 	} {
