@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -42,14 +41,7 @@ func TestAllDisksAreLost(t *testing.T) {
 		n.Wipe()
 		n.Start()
 	}
-	for _, command := range docCommands(t, "recovery.md", "When all disks are lost") {
-		c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
-			if problem, err := o.run(nil, command...); err != nil {
-				return notYet("%s", problem)
-			}
-			return nil
-		})
-	}
+	o.restoreByThePage()
 	for _, n := range c.Nodes {
 		n.WaitServing()
 	}

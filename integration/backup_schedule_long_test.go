@@ -93,12 +93,8 @@ func testScheduledBackupRestores(t *testing.T, nodes int, to string, p store.Sto
 		}
 		return nil
 	})
-	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
-		if problem, err := o.run(nil, "operator", "snapshot", "restore", to); err != nil {
-			return notYet("%s", problem)
-		}
-		return nil
-	})
+	waitUntilFormed(c)
+	o.must(nil, "operator", "snapshot", "restore", to)
 	c.Unseal()
 	for _, n := range c.Nodes {
 		n.WaitServing()

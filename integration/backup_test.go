@@ -73,6 +73,27 @@ func docCommands(t *testing.T, file, section string) (all [][]string) {
 	return all
 }
 
+// restoreByThePage restores into empty nodes once they have formed a cluster. Each command must work the first time.
+func (o operator) restoreByThePage() {
+	o.t.Helper()
+	waitUntilFormed(o.c)
+	for _, command := range docCommands(o.t, "recovery.md", "When all disks are lost") {
+		o.must(nil, command...)
+	}
+}
+
+func waitUntilFormed(c *testcluster.Cluster) {
+	c.TB.Helper()
+	for _, n := range c.Nodes {
+		c.Eventually(30*time.Second, n.Name+" knows the leader", func(ctx context.Context) error {
+			if h, err := n.Client().Health(ctx); err != nil || h.LeaderName == "" {
+				return notYet("%+v, %v", h, err)
+			}
+			return nil
+		})
+	}
+}
+
 // withoutSessions omits the requests made with session tokens, because a restored cluster does not know those tokens.
 func (s *transcript) withoutSessions() *transcript {
 	kept := &transcript{Callers: s.Callers}
@@ -145,14 +166,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	for _, command := range docCommands(t, "recovery.md", "When all disks are lost") {
-		c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
-			if problem, err := o.run(nil, command...); err != nil {
-				return notYet("%s", problem)
-			}
-			return nil
-		})
-	}
+	o.restoreByThePage()
 	for _, n := range c.Nodes {
 		n.WaitServing()
 	}

@@ -173,14 +173,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Configure(cfg)
 			n.Start()
 		}
-		for _, command := range docCommands(t, "recovery.md", "When all disks are lost") {
-			c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
-				if problem, err := o.run(nil, command...); err != nil {
-					return notYet("%s", problem)
-				}
-				return nil
-			})
-		}
+		o.restoreByThePage()
 	})
 	oneCluster(t, c)
 }

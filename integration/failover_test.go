@@ -162,11 +162,6 @@ func TestTwoFailoversWithoutSites(t *testing.T) {
 		n.Start()
 	}
 	o.awaitReason("quarantined", o.lost...)
-	// A sole voter elects itself after its start. If that happens during the rejoin, it asks for a second run.
-	said, err := o.run("lockstep operator rejoin --yes", o.c.Shares[:3])
-	if err != nil && !strings.Contains(said, "changed since the rejoin") {
-		t.Fatal(said)
-	}
 	o.follow("When the nodes return", 3)
 	for _, key := range append(keys, o.late) {
 		check(t, roundTrip(background(t), key, o.survivor.Client(), o.survivor.Client()))

@@ -22,7 +22,7 @@ func TestRestoreByMistakeIsUndone(t *testing.T) {
 	o.must(nil, "operator", "snapshot", "save", "old.backup")
 	var keys []string
 	var ciphertexts [][]byte
-	for _, alias := range []string{"alias/payroll", "alias/other"} {
+	for _, alias := range []string{"alias/payroll", "alias/other", "alias/last"} {
 		k, err := c.Client().CreateKey(ctx, &kms.CreateKeyRequest{AliasName: alias})
 		check(t, err)
 		e, err := c.Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: alias, Plaintext: []byte("kept")})
@@ -76,12 +76,13 @@ func TestRestoreByMistakeIsUndone(t *testing.T) {
 	if _, err := o.run(nil, "operator", "snapshot", "merge", elsewhere); err == nil {
 		t.Fatal("merged without a yes")
 	}
-	merges(4, elsewhere, "--dry-run")
+	merges(6, elsewhere, "--dry-run")
 	merges(2, copied, "--key", keys[1], "--yes")
-	for _, section := range []string{"Recovering a deleted key or secret", "Merging"} {
+	for i, section := range []string{"Recovering a deleted key or secret", "Merging"} {
 		for _, command := range docCommands(t, "recovery.md", section) {
 			o.must(nil, command...)
 		}
+		merges(2-2*i, elsewhere, "--dry-run") // Each section recovers one key and its alias.
 	}
 	merges(0, restored.PreviousState)
 	for i, key := range keys {

@@ -55,9 +55,14 @@ func keepCalling(t *testing.T, call func() error) (stop func()) {
 	return stop
 }
 
-// TestSitesByThePage runs every command of docs/operations/sites.md. The link fails before the first site does, so
+// TestSitesByThePage runs the commands of docs/operations/sites.md. The link fails before the first site does, so
 // that it has a key that the second lacks.
-func TestSitesByThePage(t *testing.T) {
+func TestSitesByThePage(t *testing.T) { followSitesPage(t, false) }
+
+// Merging a directory leaves the rejoin nothing to merge, so that section needs a run of its own.
+func TestUnreachableNodeByTheSitesPage(t *testing.T) { followSitesPage(t, true) }
+
+func followSitesPage(t *testing.T, mergeDirectory bool) {
 	t.Parallel()
 	r, a, b := startTwoSites(t, false)
 	c, ctx := r.c, context.WithoutCancel(t.Context())
@@ -136,11 +141,13 @@ func TestSitesByThePage(t *testing.T) {
 			t.Errorf("%s says %+v, %v", n.Name, h, err)
 		}
 	}
-	kept := a[0].DataDir() + ".kept"
-	check(t, errors.Join(a[0].Stop(), os.Rename(a[0].DataDir(), kept)))
-	byHand := pageBlock(t, sitesPage, "### A node that cannot be reached")[0]
-	run(strings.Replace(byHand, "/kept/a1", kept, 1) + " --yes")
-	a[0].Start()
+	if mergeDirectory {
+		kept := a[0].DataDir() + ".kept"
+		check(t, errors.Join(a[0].Stop(), os.Rename(a[0].DataDir(), kept)))
+		byHand := pageBlock(t, sitesPage, "### A node that cannot be reached")[0]
+		run(strings.Replace(byHand, "/kept/a1", kept, 1) + " --yes")
+		a[0].Start()
+	}
 	run(back[0]+" --yes", back[1], back[2], "lockstep key enable "+key+" --wait all --timeout 20s")
 	for _, n := range c.Nodes {
 		_, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: lost.CiphertextBlob})
