@@ -97,6 +97,12 @@ func (l *Log) resumeStreams() {
 // runs under the write's timeout and without mu.
 func (l *Log) writeAndSave(m *sinkQueue, b *batch) error {
 	end := Found{Seq: b.lastPos.seq, Hash: b.lastPos.hash, Clean: b.stops}
+	if m.file && m.reportingGap {
+		l.mu.Lock()
+		last := m.lastAccepted
+		l.mu.Unlock()
+		l.state.rewind(end, m.index, last)
+	}
 	own := m.index == 0 && m.file
 	if !own || l.hasSingleSink() && !l.state.synced.Load() {
 		l.state.advance(end, m.index, chainPos{}, 0)

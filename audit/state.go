@@ -175,9 +175,28 @@ func (f *stateFile) cacheWasLost() bool {
 	return f.previous.boot != nameID{} && (f.bootID == "" || f.previous.boot != idOf(f.bootID))
 }
 
-// advance saves the end of the chain and the progress of sink i. No value ever moves backwards.
+// advance saves the end of the chain and the progress of sink i. It moves no value backwards.
 func (f *stateFile) advance(end Found, i int, accepted chainPos, confirmed uint64) {
 	f.unlessHung(func() { f.save(end, i, accepted, confirmed) })
+}
+
+// rewind saves that file i has lost its unconfirmed records after pos. It must precede the notice of that gap: if the
+// write is torn, the next start repeats the notice from the saved position.
+func (f *stateFile) rewind(end Found, i int, pos chainPos) {
+	f.unlessHung(func() {
+		f.mu.Lock()
+		k := &f.current.sinks[i]
+		lost := !f.closed && k.confirmed <= pos.seq && pos.seq < k.accepted.seq
+		if lost {
+			k.accepted = pos
+			f.report(f.write())
+		}
+		f.mu.Unlock()
+		if lost {
+			f.save(end, i, pos, 0) // This sync may be the only one for the run's first batch.
+			f.syncFile()
+		}
+	})
 }
 
 // unlessHung runs an operation on the file, but does not let a hung data disk block the sinks.

@@ -516,6 +516,37 @@ func TestSecondFileThatLosesItsNoticeKeepsItsGap(t *testing.T) {
 	})
 }
 
+// No signature will reach the notice of a torn batch, so the next notice must cover the same records.
+func TestTornNoticeOfAPowerLossIsRepeated(t *testing.T) {
+	onHost(t, "full disk", func(t *testing.T, h *host) {
+		h.start()
+		h.calls(3, nil)
+		h.kill()
+		h.truncate(2)
+		h.failWrites(syscall.ENOSPC)
+		h.start()
+		h.kill()
+		notice := strings.SplitAfter(string(h.collector.bytes()), "\n")[4] // The disk had room for this line.
+		must(t, os.WriteFile(h.path, []byte(content(t, h.path)+notice), 0o600))
+		h.wantInFile(3, 4)
+		h.failWrites(nil)
+		h.start()
+		h.wantInFile(3, 7)
+	})
+}
+
+func TestStateIsNotRewoundPastConfirmedRecords(t *testing.T) {
+	onHost(t, "fsync", func(t *testing.T, h *host) {
+		h.fsync = true
+		h.start()
+		h.calls(3, nil)
+		h.state.rewind(Found{}, 0, chainPos{seq: 3})
+		if s, err := readState(h.options.StateFile); err != nil || s.sinks[0].accepted.seq != 4 {
+			t.Errorf("%+v, %v", s, err)
+		}
+	})
+}
+
 func TestRunWhoseRecordsAreAllLostLeavesAGap(t *testing.T) {
 	onHost(t, "one sink", func(t *testing.T, h *host) {
 		h.noCollector = true
