@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -51,6 +52,8 @@ type FileSink struct {
 	path        string      // immutable
 	options     FileOptions // immutable, with defaults filled in
 	chainEnd    Found       // immutable after OpenFile
+	started     bool        // immutable after OpenFile, which sets it last
+	insteadOf   string      // immutable after OpenOwnFile: the configured path, if that is another node's
 	special     bool        // immutable: the path was a pipe or a device at startup
 	recordEvent announce
 
@@ -113,17 +116,21 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if err != nil {
 		s.options.Logger.Error("the audit file cannot be opened for writing; retrying", "file", path, "error", err)
 	}
-	if s.chainEnd, err = s.findChainEnd(); err != nil {
+	if s.chainEnd, err = s.findChainEnd(""); err == nil {
+		err = s.checkOwner(s.chainEnd) // A node that takes no lock may have written meanwhile.
+	}
+	if err != nil {
 		if s.out != nil {
 			s.out.Close()
 		}
 		return nil, err
 	}
+	s.started = true
 	return s, nil
 }
 
 // Name implements Sink.
-func (s *FileSink) Name() string { return "file:" + s.path }
+func (s *FileSink) Name() string { return "file:" + cmp.Or(s.insteadOf, s.path) }
 
 func (s *FileSink) isFile() bool { return !s.special }
 
@@ -208,6 +215,10 @@ func (s *FileSink) open() error {
 		s.torn, err = endsTorn(f, info.Size())
 		if err == nil {
 			err = s.claim(f, info.Size())
+		}
+		if s.started && errors.Is(err, ErrShared) { // Refusing would block a node during an upgrade from release 4.
+			s.options.Logger.Warn("another node writes to this audit file; give each node its own", "file", s.path)
+			err = nil
 		}
 		if err == nil && s.options.Fsync { // The file may be new.
 			if err = s.options.files.syncDir(filepath.Dir(s.path)); platform.DiskTrouble(err) {

@@ -28,9 +28,9 @@ var stoppedMark = []byte(`,"eventSource":"` + serviceEventSource + `","eventName
 var missedMark = []byte(`,"eventSource":"` + serviceEventSource + `","eventName":"` + eventMissed + `",`)
 
 // findChainEnd returns the last record of the hash chain. It looks in the current file and, if that file has no chained
-// record yet, in the rotated files.
-func (s *FileSink) findChainEnd() (Found, error) {
-	found, size, err := s.findInFile()
+// record yet, in the rotated files. If node is not empty, only its records count.
+func (s *FileSink) findChainEnd(node string) (Found, error) {
+	found, size, err := s.findInFile(node)
 	if err != nil || found.Seq != 0 || size < 0 {
 		return found, err
 	}
@@ -50,7 +50,7 @@ func (s *FileSink) findChainEnd() (Found, error) {
 	begins, damaged := uint64(0), map[string]error{}
 	// Read every file instead of only the newest. The order may rest on modification times, which copying changes.
 	for _, f := range older {
-		first, last, err := rangeOf(f.path)
+		first, last, err := rangeOf(f.path, node)
 		if err != nil {
 			damaged[f.path] = err
 			continue
@@ -80,7 +80,7 @@ func (s *FileSink) findChainEnd() (Found, error) {
 
 // findInFile looks for the end of the chain in the current file only. The file need not be open for writing, or even
 // exist. If it is not a regular file, it is not searched and size is -1.
-func (s *FileSink) findInFile() (found Found, size int64, err error) {
+func (s *FileSink) findInFile(node string) (found Found, size int64, err error) {
 	f := s.out
 	if f == nil {
 		if f, err = s.options.files.read(s.path); errors.Is(err, os.ErrNotExist) {
@@ -103,9 +103,9 @@ func (s *FileSink) findInFile() (found Found, size int64, err error) {
 		return Found{}, 0, err
 	}
 	if torn { // A record that lacks only its newline counts as complete, because the next write adds the newline.
-		found, err = lastRecord(newlineTerminated{f, size}, size+1)
+		found, err = lastRecord(newlineTerminated{f, size}, size+1, node)
 	} else {
-		found, err = lastRecord(f, size)
+		found, err = lastRecord(f, size, node)
 	}
 	return found, size, err
 }
@@ -141,7 +141,8 @@ func (e newlineTerminated) ReadAt(b []byte, off int64) (int, error) {
 }
 
 // rangeOf returns the first and last chain positions in a file, or zero values if the file has no chained record.
-func rangeOf(path string) (first chain.Link, last Found, err error) {
+// If node is not empty, last is the last record of that node.
+func rangeOf(path, node string) (first chain.Link, last Found, err error) {
 	f, err := seekgzip.Open(path)
 	if err != nil {
 		return first, last, err
@@ -151,7 +152,7 @@ func rangeOf(path string) (first chain.Link, last Found, err error) {
 	if err != nil {
 		return first, last, err
 	}
-	if last, err = lastRecord(f, size); err != nil || last.Seq == 0 {
+	if last, err = lastRecord(f, size, node); err != nil || last.Seq == 0 {
 		return first, last, err
 	}
 	first, err = firstRecord(f, size)
@@ -178,8 +179,9 @@ func firstReadableSeq(path string) uint64 {
 
 // lastRecord searches a file of the given size for the last complete line that is linked into the hash chain. It skips
 // incomplete lines, and lines from older releases that have no link. The result is Clean if the line is AuditStopped
-// and ends the file.
-func lastRecord(f io.ReaderAt, size int64) (Found, error) {
+// and ends the file. If node is not empty, it also skips the lines of other nodes.
+func lastRecord(f io.ReaderAt, size int64, node string) (Found, error) {
+	mark := []byte(`"additionalEventData":{"node":"` + node + `"`)
 	for look := int64(initialScanBytes); ; look *= 2 {
 		look = min(look, size, maxScanBytes)
 		text, err := readAt(f, size-look, look)
@@ -193,12 +195,19 @@ func lastRecord(f io.ReaderAt, size int64) (Found, error) {
 			if whole < 0 && look < size {
 				break // The line may start before the scanned range.
 			}
+			if node != "" && !bytes.Contains(line[whole+1:], mark) {
+				text = text[:whole+1]
+				continue
+			}
 			if link, err := chain.ReadLink(line[whole+1:]); err == nil {
 				end := len(line) + len("\n")
 				line = line[whole+1:]
 				var r chain.Record
 				if !link.Fits(line) || r.Read(line) != nil { // A damaged name must not lock a node out of its file.
 					r.Node = nil
+				}
+				if node != "" && string(r.Node) != node {
+					continue
 				}
 				return Found{Seq: link.Seq, Hash: link.Hash, node: string(r.Node),
 					beforeNotices: beforeNotices(text[:end]),

@@ -51,7 +51,7 @@ func TestLastRecord(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
 		must(t, os.WriteFile(path, []byte(c.text), 0o600))
-		first, last, err := rangeOf(path)
+		first, last, err := rangeOf(path, "")
 		if err != nil || first.Seq != c.first || last.Seq != c.last {
 			t.Errorf("%s: %d to %d, %v, want %d to %d", c.name, first.Seq, last.Seq, err, c.first, c.last)
 		}
@@ -89,7 +89,7 @@ func FuzzLastRecord(f *testing.F) {
 		text = append(text, strings.Repeat("z", pad)...)
 		text = append(text, text[:len(text)-pad]...)
 		first, last := scanEveryLine(text)
-		got, err := lastRecord(bytes.NewReader(text), int64(len(text)))
+		got, err := lastRecord(bytes.NewReader(text), int64(len(text)), "")
 		if err != nil || got != last {
 			t.Errorf("the last is %+v, %v, want %+v", got, err, last)
 		}

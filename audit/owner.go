@@ -20,7 +20,7 @@ func CheckOwner(path, node string) error {
 		return nil
 	}
 	s := FileSink{path: path, options: FileOptions{Node: node, files: osFiles{}, Logger: slog.New(slog.DiscardHandler)}}
-	last, _ := s.findChainEnd()
+	last, _ := s.findChainEnd("")
 	return s.checkOwner(last)
 }
 
@@ -47,7 +47,7 @@ func (s *FileSink) claim(f file, size int64) error {
 	if err := setClaim(f, true); errors.Is(err, platform.ErrHeld) {
 		return fmt.Errorf("%w: another process is writing to %s. Give each node its own directory", ErrShared, s.path)
 	}
-	last, err := lastRecord(f, size)
+	last, err := lastRecord(f, size, "")
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (s *FileSink) ownRotatedFiles() ([]rotatedFile, error) {
 	return slices.DeleteFunc(all, func(f rotatedFile) bool {
 		foreign, ok := known[f.path]
 		if !ok && f.rotatedByUs && (!f.zipped || s.compressedByUs(f.path)) {
-			_, last, err := rangeOf(f.path)
+			_, last, err := rangeOf(f.path, "")
 			if err != nil {
 				return errors.Is(err, os.ErrPermission) // Retention does remove a damaged file.
 			}

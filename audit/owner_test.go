@@ -35,8 +35,8 @@ func TestFileOfAnotherNodeIsRefused(t *testing.T) {
 	refused("reopened")
 	writeAs(t, "c", path)
 	a.Reopen()
-	if err := write(a, "x"); !errors.Is(err, ErrShared) {
-		t.Errorf("taken over while the node runs: %v", err)
+	if err := write(a, "x"); err != nil {
+		t.Errorf("a node of release 4 blocks a running node: %v", err)
 	}
 	must(t, a.Close())
 	refused("closed")

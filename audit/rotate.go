@@ -81,7 +81,7 @@ func (s *FileSink) startSweep(now time.Time) {
 // most once a minute, because failed writes come in bursts.
 func (s *FileSink) sweepAfterFailure(failure error) {
 	s.diskFull.Store(platform.DiskFull(failure))
-	if now := s.options.Now(); now.Sub(s.lastSweepAt) >= minSweepInterval && !errors.Is(failure, ErrShared) {
+	if now := s.options.Now(); now.Sub(s.lastSweepAt) >= minSweepInterval {
 		s.startSweep(now)
 	}
 }
@@ -210,10 +210,10 @@ func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 	if s.recordEvent == nil {
 		return nil
 	}
-	first, last, err := rangeOf(path)
+	first, last, err := rangeOf(path, "")
 	if err != nil {
 		s.options.Logger.Error("an old audit file cannot be read; removing it anyway", "file", path, "error", err)
-		if behind, _, err := rangeOf(next); err == nil && behind.Seq > 0 {
+		if behind, _, err := rangeOf(next, ""); err == nil && behind.Seq > 0 {
 			last.Seq, last.Hash = behind.Seq-1, behind.Prev
 		}
 	}

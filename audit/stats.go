@@ -18,6 +18,8 @@ type Stats struct {
 // SinkStats is the state of one sink.
 type SinkStats struct {
 	Name string
+	// Beside is the file that the sink writes because the one in Name is another node's, or "".
+	Beside string
 	// Healthy is true if the last write succeeded and no write hangs. After the sink has missed records, it is false
 	// until the sink has accepted the record that reports the gap.
 	Healthy   bool
@@ -40,6 +42,9 @@ func (l *Log) Stats() Stats {
 	for _, m := range l.sinks {
 		st := SinkStats{Name: m.name, Healthy: m.lastErr == nil && !m.hung && m.gapStart == 0, Records: m.numAccepted,
 			Missed: m.numMissed, LastError: m.lastErr}
+		if f, ok := m.sink.(*FileSink); ok && f.insteadOf != "" {
+			st.Beside = f.path
+		}
 		for _, b := range m.queue {
 			st.Queue += len(b.Ends)
 		}

@@ -198,7 +198,8 @@ func writtenPaths(cfg config.Node) (directories []disk.Directory, trails []disk.
 			directories = append(directories, disk.Directory{Name: name, Path: dir})
 		}
 		a := cfg.Audit
-		trails = append(trails, disk.Trail{Path: file, Compress: a.Compress, Retain: a.Retain, RetainSize: a.RetainSize})
+		trails = append(trails, disk.Trail{Path: file, Node: cfg.Name, Compress: a.Compress, Retain: a.Retain,
+			RetainSize: a.RetainSize})
 	}
 	if cfg.Audit.File != "" {
 		add("audit", cfg.Audit.File)

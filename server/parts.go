@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,8 +182,10 @@ func (s *Server) openAuditIndex(cfg config.Node) gate.Trail {
 	if cfg.Audit.File == "" {
 		return nil
 	}
-	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit"), Running: s.audit.Running,
-		Behind: s.audit.FileIsBehind})
+	written := func() string { return cmp.Or(s.audit.Stats().Sinks[0].Beside, cfg.Audit.File) }
+	path := written() // If the file is still being opened, it may turn out to be another node's.
+	trail := index.Open(index.Options{Path: path, Logger: s.logs.Of("audit"), Running: s.audit.Running,
+		Behind: func() bool { return s.audit.FileIsBehind() || written() != path }})
 	s.closeOnShutdown("audit log index", trail.Close)
 	return trail
 }

@@ -98,8 +98,8 @@ func (s *Server) openAuditFile(c config.Audit, path string) (audit.Sink, error) 
 		if err := platform.MakeDirs(filepath.Dir(path)); err != nil {
 			return nil, err
 		}
-		return audit.OpenFile(path, audit.FileOptions{Fsync: c.Durability == "fsync", MaxSize: c.MaxSize, MaxAge: c.MaxAge,
-			Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Node: s.node.cfg.Name,
+		return audit.OpenOwnFile(path, audit.FileOptions{Fsync: c.Durability == "fsync", MaxSize: c.MaxSize,
+			MaxAge: c.MaxAge, Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Node: s.node.cfg.Name,
 			Logger: s.logs.Of("audit")})
 	})
 }
@@ -109,6 +109,8 @@ const (
 		"a file and set audit.file to it, or accept the risk with audit.require_file: false"
 	sharedSinkWarning = "an audit sink is not used, because it is another node's file: give each node its own " +
 		"directory, and restart this node"
+	besideWarning = "a configured audit file is another node's, so this node writes to its own file beside it: " +
+		"put that file's path into audit.file or audit.sinks, and restart this node"
 	auditStateWarning = "the audit state cannot be saved, so a restart can reuse record numbers: free space in the " +
 		"data directory, or repair its disk"
 )
@@ -120,6 +122,9 @@ func (n *node) auditWarnings() (all []warning) {
 		all = append(all, warning{text: noAuditFileWarning})
 	}
 	for _, s := range stats.Sinks {
+		if s.Beside != "" {
+			all = append(all, warning{text: besideWarning, detail: s.Beside})
+		}
 		if errors.Is(s.LastError, audit.ErrShared) {
 			all = append(all, warning{text: sharedSinkWarning, urgent: true, detail: s.LastError.Error()})
 		}
@@ -145,9 +150,13 @@ func checkAuditFiles(cfg config.Node) (warnings []string, err error) {
 		if path == "/dev/stdout" || path == "/dev/stderr" || audit.IsSpecialFile(path) {
 			continue
 		}
-		switch err := audit.CheckOwner(path, cfg.Name); {
+		own := audit.OwnPath(path, cfg.Name)
+		switch err := audit.CheckOwner(own, cfg.Name); {
 		case err == nil:
 			files++
+			if own != path {
+				warnings = append(warnings, besideWarning+": "+own)
+			}
 		case i == 0:
 			return nil, err
 		default:

@@ -26,23 +26,32 @@ func TestAuditFilesAtStart(t *testing.T) {
 		return s.node.auditWarnings(), s.audit.Stats().Seq, s.audit.Event("Test")
 	}
 	own := func() string { return filepath.Join(t.TempDir(), "audit.jsonl") }
-	cfg, shared := config.Default(), own()
-	cfg.Name, cfg.Audit.File = "other", shared
-	if _, _, err := start(cfg); err != nil {
-		t.Fatal(err)
+	const beside = "audit.n.node.jsonl"
+	shared := func(more ...string) string {
+		cfg := config.Default()
+		cfg.Name, cfg.Audit.File = "other", own()
+		for _, name := range more {
+			cfg.Audit.Sinks = append(cfg.Audit.Sinks, "file:"+filepath.Join(filepath.Dir(cfg.Audit.File), name))
+		}
+		if _, _, err := start(cfg); err != nil {
+			t.Fatal(err)
+		}
+		return cfg.Audit.File
 	}
 	for name, c := range map[string]struct {
 		file, sink, warns string
 		both, optOut      bool
 		err               error
 	}{
-		"a file as a sink":     {file: os.DevNull, sink: own()},
-		"no file":              {file: os.DevNull, warns: "audit.require_file: false"},
-		"opt-out":              {file: os.DevNull, optOut: true},
-		"shared sink":          {file: own(), sink: shared, warns: `belongs to node "other"`},
-		"shared and required":  {file: own(), sink: shared, both: true, err: audit.ErrShared},
-		"shared, no other":     {file: os.DevNull, sink: shared, err: audit.ErrShared},
-		"shared as audit.file": {file: shared, sink: own(), err: audit.ErrShared},
+		"a file as a sink":    {file: os.DevNull, sink: own()},
+		"no file":             {file: os.DevNull, warns: "audit.require_file: false"},
+		"opt-out":             {file: os.DevNull, optOut: true},
+		"shared sink":         {file: own(), sink: shared(), both: true, warns: beside},
+		"shared audit.file":   {file: shared(), warns: beside},
+		"both taken":          {file: own(), sink: shared(beside), warns: `belongs to node "other"`},
+		"taken and required":  {file: own(), sink: shared(beside), both: true, err: audit.ErrShared},
+		"taken, no other":     {file: os.DevNull, sink: shared(beside), err: audit.ErrShared},
+		"taken as audit.file": {file: shared(beside), sink: own(), err: audit.ErrShared},
 	} {
 		cfg := config.Default()
 		cfg.Name, cfg.Audit.File = "n", c.file

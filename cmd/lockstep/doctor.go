@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/auditcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -148,7 +149,7 @@ func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg config.Node) error {
 	if cfg.Audit.File == "" {
 		return nil
 	}
-	damage, err := auditcmd.FindDamage(cfg.Audit.File)
+	damage, err := auditcmd.FindDamage(audit.PathInUse(cfg.Audit.File, cfg.Name))
 	for _, text := range damage {
 		addFinding(d, "audit_damage", text)
 	}

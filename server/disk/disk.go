@@ -36,7 +36,7 @@ type Directory struct{ Name, Path string }
 
 // Trail is a file of audit records together with its rotated files.
 type Trail struct {
-	Path       string
+	Path, Node string
 	Compress   bool
 	Retain     time.Duration // 0 means no age limit
 	RetainSize int64         // 0 means no size limit
@@ -140,7 +140,7 @@ func (d *Disks) sample(now time.Time) map[uint64]sample {
 		if err != nil || !known {
 			continue
 		}
-		use, err := audit.UseOf(t.Path, t.Compress)
+		use, err := audit.UseOf(audit.PathInUse(t.Path, t.Node), t.Compress)
 		if err != nil {
 			delete(all, device)
 			continue
