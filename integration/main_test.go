@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -33,7 +34,8 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	for _, variable := range append(launch.NoProfiles(), "LOCKSTEP_PROFILE=") {
+	need.CleanEnvironment()
+	for _, variable := range launch.NoProfiles() {
 		name, value, _ := strings.Cut(variable, "=")
 		os.Setenv(name, value)
 	}

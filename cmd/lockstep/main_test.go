@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -27,7 +28,15 @@ import (
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "8") // Many of these tests mostly wait. The -parallel flag overrides this value.
 	debug.SetGCPercent(400)
-	testscript.Main(m, map[string]func(){"lockstep": main, "age-plugin-lockstep": main})
+	testscript.Main(cleanTests{m}, map[string]func(){"lockstep": main, "age-plugin-lockstep": main})
+}
+
+// cleanTests cleans the environment only for the tests. TestMain also runs the commands, which must keep theirs.
+type cleanTests struct{ *testing.M }
+
+func (m cleanTests) Run() int {
+	need.CleanEnvironment()
+	return m.M.Run()
 }
 
 func TestScripts(t *testing.T) {

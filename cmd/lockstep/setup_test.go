@@ -48,7 +48,9 @@ func filesBelow(t *testing.T) map[string]string {
 func checkedConfig(t *testing.T, dir string) config.Node {
 	t.Helper()
 	file := filepath.Join(dir, "config.yaml")
-	code, stdout, stderr := lockstep(t, nil, "", "server", "--config", file, "--check")
+	// The configured paths may belong to a node on this machine.
+	code, stdout, stderr := lockstep(t, nil, "", "server", "--config", file, "--check",
+		"--data-dir", t.TempDir(), "--audit-file", filepath.Join(t.TempDir(), "audit.jsonl"))
 	c, err := config.Load(file, func(string) (string, bool) { return "", false }, nil)
 	if code != 0 || err != nil || strings.Contains(stdout, "_tls") {
 		t.Fatalf("%s: %v: %s%s", dir, err, stdout, stderr)

@@ -19,6 +19,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/launch"
+	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 // Options configures a cluster. Get uses the zero value.
@@ -77,10 +80,7 @@ var shared struct {
 // Main runs the tests of a package, and then stops the clusters that Get and GetTLS started. Call it from TestMain. It
 // does not return.
 func Main(m *testing.M) {
-	// Unset the developer's own AWS settings, so that the clients under test do not pick them up.
-	for _, name := range []string{"AWS_SESSION_TOKEN", "AWS_PROFILE", "AWS_DEFAULT_PROFILE"} {
-		os.Unsetenv(name)
-	}
+	need.CleanEnvironment()
 	status := m.Run()
 	launch.NeverCache() // The product and its manual are outside this module.
 	shared.Lock()

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto"
 	"encoding/base64"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -25,14 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-func TestMain(m *testing.M) {
-	for _, variable := range os.Environ() { // These variables could point to the developer's own Vault.
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "VAULT_") || strings.HasPrefix(name, "BAO_") {
-			os.Unsetenv(name)
-		}
-	}
-	cluster.Main(m)
-}
+func TestMain(m *testing.M) { cluster.Main(m) }
 
 // must(f())(t) returns the result of a call that has to succeed.
 func must[T any](v T, err error) func(*testing.T) T {

@@ -1,0 +1,1 @@
+../../../internal/testutil/need/environment.go
