@@ -216,10 +216,6 @@ func (s *FileSink) open() error {
 		if err == nil {
 			err = s.claim(f, info.Size())
 		}
-		if s.started && errors.Is(err, ErrShared) { // Refusing would block a node during an upgrade from release 4.
-			s.options.Logger.Warn("another node writes to this audit file; give each node its own", "file", s.path)
-			err = nil
-		}
 		if err == nil && s.options.Fsync { // The file may be new.
 			if err = s.options.files.syncDir(filepath.Dir(s.path)); platform.DiskTrouble(err) {
 				s.markSyncFailed(err)

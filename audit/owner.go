@@ -51,7 +51,12 @@ func (s *FileSink) claim(f file, size int64) error {
 	if err != nil {
 		return err
 	}
-	return s.checkOwner(last)
+	err = s.checkOwner(last)
+	if err != nil && s.started { // Release 4 takes no lock, and refusing would block a node during the upgrade.
+		s.options.Logger.Warn("another node writes to this audit file; give each node its own", "file", s.path)
+		return nil
+	}
+	return err
 }
 
 func setClaim(f file, held bool) error {

@@ -63,3 +63,18 @@ func TestRetentionLeavesFilesOfOtherNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestReopenRefusesALockedFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	a, err := OpenFile(path, FileOptions{Node: "a"})
+	must(t, err)
+	defer a.Close()
+	must(t, os.Rename(path, filepath.Join(t.TempDir(), "archived")))
+	b, err := OpenFile(path, FileOptions{Node: "b"})
+	must(t, err)
+	defer b.Close()
+	a.Reopen()
+	if err := write(a, "x"); !errors.Is(err, ErrShared) {
+		t.Errorf("two nodes write to one file: %v", err)
+	}
+}

@@ -81,7 +81,7 @@ func (s *FileSink) startSweep(now time.Time) {
 // most once a minute, because failed writes come in bursts.
 func (s *FileSink) sweepAfterFailure(failure error) {
 	s.diskFull.Store(platform.DiskFull(failure))
-	if now := s.options.Now(); now.Sub(s.lastSweepAt) >= minSweepInterval {
+	if now := s.options.Now(); now.Sub(s.lastSweepAt) >= minSweepInterval && !errors.Is(failure, ErrShared) {
 		s.startSweep(now)
 	}
 }
