@@ -99,7 +99,8 @@ func TestReviewShowsConditionalAndIndirectAccess(t *testing.T) {
 		"user/ann own - - conditional [1]", "user/ann by assuming role/app - - - yes", "!bob", "!Warning",
 		"EncryptionContext:app", "Not checked:")
 	_, rows, _ := strings.Cut(root.does("who-can k decrypt"), "\n")
-	for row := range strings.Lines(rows) {
+	_, page, _ := strings.Cut(root.does("who-can k decrypt --limit 1"), "\n")
+	for row := range strings.Lines(rows + page) {
 		if !strings.HasPrefix(row, "arn:") {
 			t.Errorf("a script would read this line as a principal: %q", row)
 		}

@@ -64,6 +64,9 @@ a scope (a named set of KMIP objects).
 		a.PrintNotes(func(w io.Writer) {
 			notes.print(w)
 			printBullets(w, "Not checked:", answer.NotChecked)
+			if answer.NextMarker != "" {
+				fmt.Fprintf(w, "There is more: --marker %s\n", answer.NextMarker)
+			}
 		})
 		return nil
 	}
@@ -129,9 +132,6 @@ func (a commands) printWhoCan(w io.Writer, answer *kms.WhoCanAnswer, notes footn
 	}
 	for _, p := range indirect {
 		cli.Row(w, p.Principal, notes.access(p.Access, p.Condition), allow.Chain(p.Through))
-	}
-	if answer.NextMarker != "" {
-		fmt.Fprintf(w, "There is more: --marker %s\n", answer.NextMarker)
 	}
 }
 
