@@ -21,8 +21,11 @@ const filesHelp = `
 The command writes ca.pem (to verify the nodes), cert.pem, key.pem and
 client.pem (the certificate and key combined) to DIR. The private key is
 generated locally and never leaves this machine. With --csr or --cert, the KMIP
-client uses its own private key instead. No file is overwritten. The command
-also needs the permission kmip:ListClients.`
+client uses its own private key instead. These files are never overwritten.
+Without --cert, the command also writes or replaces ca-bundle.pem, which holds
+the public CA certificates for TrueNAS.
+
+The command also needs the permission kmip:ListClients.`
 
 func (a commands) create() *cobra.Command {
 	r := &kms.CreateKMIPClientRequest{}

@@ -200,8 +200,13 @@ func (i *issuer) replaceBundle() {
 		return
 	}
 	path := i.path("ca-bundle.pem")
-	_ = os.Remove(path) // A link is not followed, because it may lead to the system's CAs. WriteNew reports a failure.
-	if err := transport.WriteNew(path, i.bundle, 0o644); err != nil {
+	next := fmt.Sprintf("%s.%x", path, i.fingerprint[:6])
+	err := transport.WriteNew(next, i.bundle, 0o644)
+	if err == nil {
+		err = os.Rename(next, path) // A link is not followed, because it may lead to the system's CAs.
+	}
+	if err != nil {
+		_ = os.Remove(next) // It may not exist.
 		i.Remark("Warning: the CA file for TrueNAS was not written: " + cli.OneLine(err))
 		return
 	}
