@@ -46,6 +46,10 @@ func keepRejoin(t *testing.T, c *testcluster.Cluster) (lost *kms.AccessKeyAnswer
 			return nil
 		})
 	}
+	// The leases of removed nodes end only as the cluster sees time pass. Until then, each start delays wait=all.
+	// This runs only when archives are made, on a released binary whose clock cannot be driven.
+	time.Sleep(3 * time.Minute)
+	o.must(nil, "key", "enable", "alias/merged", "--wait", "all")
 	c.Stop()
 	c.Nodes = c.Nodes[:1]
 	return lost
