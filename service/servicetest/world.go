@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/hex"
+	"flag"
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
@@ -158,6 +159,9 @@ func (c *Clock) Advance(d time.Duration) { c.Millis.Add(d.Milliseconds()) }
 // heap, so by default the collector would run very often. The limit bounds the few tests with a large heap.
 func Main(m *testing.M) {
 	debug.SetGCPercent(800)
-	debug.SetMemoryLimit(400 << 20)
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" { // The limit also shrinks the catalog's caches.
+		debug.SetMemoryLimit(400 << 20)
+	}
 	m.Run()
 }
