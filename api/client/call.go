@@ -44,7 +44,11 @@ type target struct {
 	isChange      bool
 	aboutNode     bool // begin at the first address, even if that node was left behind
 	once          bool // try no node twice
+	hedged        bool // may run at several nodes at once
 }
+
+// anyNode reports whether it does not matter which node gets the call.
+func (t target) anyNode() bool { return t.bySite || t.retry == retryAlways && !t.firstAddrOnly }
 
 func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
@@ -75,6 +79,8 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 	t := targetOf(rt, request)
 	t.bySite = rt.Operation != nil && !t.firstAddrOnly // The shares of an unseal must all reach the same node.
 	t.isChange = rt.Operation != nil && rt.Operation.Mutates
+	// A search of the audit log runs on all nodes, so a second one would only slow the first.
+	t.hedged = t.bySite && !t.isChange && rt.Operation != kms.OpLookupEvents && rt.Operation != kms.OpDestructionStatus
 	if t.isChange && o.idempotencyKey == "" {
 		o.idempotencyKey = newIdempotencyKey()
 	}
@@ -82,11 +88,13 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 	if err != nil {
 		return err
 	}
-	ask := func(ctx context.Context, n *node) error {
+	send.replayable = t.hedged && c.cfg.Attempts > 1
+	o.answer = answer
+	ask := func(ctx context.Context, n *node, o *options) error {
 		if o.wait == "all" && c.cfg.OnLongWait != nil {
 			defer c.watchWait(ctx, n)()
 		}
-		return c.attempt(ctx, n, send, o, answer)
+		return c.attempt(ctx, n, send, o, o.answer)
 	}
 	return c.withSession(ctx, send, o, func() error { return c.tryNodes(ctx, t, o, ask) })
 }
@@ -97,6 +105,7 @@ type preparedRequest struct {
 	body         []byte
 	header       http.Header
 	open         bool // The route needs no identity.
+	replayable   bool // net/http may resend the request if a kept connection turns out to be closed.
 }
 
 func (c *Client) prepare(rt wire.Route, request any, o *options) (*preparedRequest, error) {
@@ -209,12 +218,16 @@ func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Val
 	return nil
 }
 
+// askFunc makes one attempt at a node. Concurrent attempts each get their own options.
+type askFunc func(context.Context, *node, *options) error
+
 // tryNodes calls the function ask for one node after another, starting with the node that last responded. It stops when
 // a call succeeds, when an error cannot be retried, or when the attempts are used up. After it has tried every node, it
 // pauses for the time that the last error's Retry-After asks for. With a site, each attempt goes to the best node that
 // the round has not tried yet.
-func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
+func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc) error {
 	order, attempts := c.nodesInTryOrder(), c.cfg.Attempts
+	preferred := int32(order[0].index)
 	if t.aboutNode {
 		order = slices.Clone(c.nodes)
 	}
@@ -228,16 +241,24 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 	var err error
 	failed := make([]error, len(c.nodes)) // the last error from each node
 	o.meta.Attempts = 0
+	c.routing.charge(-1, maxDebt)
 	for i := 0; i < attempts; i++ {
 		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
 			return c.combineErrors(failed)
 		}
-		if ranked && !c.ranking.sort(ctx, order[i%len(order):], t.isChange) {
+		at := i % len(order)
+		if t.anyNode() {
+			c.sortAvoided(order[at:])
+		}
+		if ranked && !c.ranking.sort(ctx, order[at:], t.isChange) {
 			continue
 		}
-		n := order[i%len(order)]
+		n, others := order[at], slices.Concat(order[at+1:], order[:at])
+		if len(others) == 0 {
+			others = []*node{n}
+		}
 		o.meta.Attempts++
-		err = c.askIfNewest(ctx, t, o, n, ask)
+		n, err = c.askAround(ctx, t, o, n, others[:min(len(others), attempts-i-1)], failed, ask)
 		if errors.As(err, new(*leftBehindError)) && i < len(order)-1 {
 			attempts++ // Passing a node over is no attempt.
 			o.meta.Attempts--
@@ -251,7 +272,8 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 			o.meta.Addr = n.baseURL
 		}
 		if err == nil {
-			c.lastNodeIndex.Store(int32(n.index))
+			c.routing.preferred.CompareAndSwap(preferred, int32(n.index)) // A probe may have changed it since.
+			c.routing.readmit(n)
 			return nil
 		}
 		if ranked {
@@ -287,19 +309,19 @@ func (c *Client) combineErrors(failed []error) error {
 	return &u
 }
 
-func (c *Client) withTimeout(ctx context.Context, o *options, n *node, ask func(context.Context, *node) error) error {
+func (c *Client) withTimeout(ctx context.Context, o *options, n *node, ask askFunc) error {
 	limit := c.cfg.Timeout + o.timeout
 	if o.noTimeout || o.wait == "all" && o.timeout == 0 {
-		return ask(ctx, n) // WaitAll without a limit may wait until the slowest member's lease expires.
+		return ask(ctx, n, o) // WaitAll without a limit may wait until the slowest member's lease expires.
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return ask(ctx, n)
+	return ask(ctx, n, o)
 }
 
 // nodesInTryOrder returns the nodes, starting with the node that last responded.
 func (c *Client) nodesInTryOrder() []*node {
-	last := int(c.lastNodeIndex.Load())
+	last := int(c.routing.preferred.Load())
 	return append(slices.Clone(c.nodes[last:]), c.nodes[:last]...)
 }
 
@@ -310,6 +332,10 @@ func pause(ctx context.Context, err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok {
 		wait = min(max(wait, e.Err.RetryAfter), pauseMax)
 	}
+	return sleep(ctx, wait)
+}
+
+func sleep(ctx context.Context, wait time.Duration) bool {
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	select {
@@ -411,7 +437,9 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 			return err
 		}
 	}
-	if o.idempotencyKey == "" && p.method != http.MethodGet {
+	if p.replayable {
+		q.Header["X-Idempotency-Key"] = nil // net/http looks for this header, and does not send an empty one.
+	} else if o.idempotencyKey == "" && p.method != http.MethodGet {
 		q.GetBody = nil // Prevent net/http from resending the request by itself.
 	}
 	r, err := c.cfg.HTTP.Do(q)

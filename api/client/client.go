@@ -11,6 +11,11 @@
 // was never sent, only reads or computes, or has an idempotency key. The client adds such a key to writes itself. It
 // never sends init, unseal or cancel twice.
 //
+// If a read or a cryptographic operation has no response after 300 ms, or sooner under a short deadline, the client
+// also sends it to the next node and uses the first result. If all nodes are slow, about one call in ten does so. A
+// write moves on early only while it has no connection. Later calls avoid a node that gave no response, until a health
+// check in the background finds it serving.
+//
 // With [Config.Site], operations go to the nodes of that site while one of them serves, and otherwise to other sites.
 //
 // After a failover, calls avoid the nodes that were left behind, once the client has reached one that took over.
@@ -20,6 +25,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -30,7 +36,6 @@ import (
 	"net/url"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
@@ -64,6 +69,7 @@ type Config struct {
 	HTTP    *http.Client  // nil means a default client that uses TLS
 	Timeout time.Duration // Timeout limits one attempt. The default is 15 s. The limit given to WaitAll is added to it.
 	// Attempts is the total number of attempts over all addresses; 1 disables retries. The default is two per address.
+	// Requests that are sent beside a slow attempt do not use up attempts.
 	Attempts  int
 	UserAgent string
 	// Site is the site at which the program runs. The client then prefers that site's nodes among Addrs. It learns the
@@ -84,12 +90,12 @@ type Config struct {
 
 // Client calls one cluster. It is safe for concurrent use.
 type Client struct {
-	cfg           Config
-	nodes         []*node
-	lastNodeIndex atomic.Int32            // index of the node that last responded
-	routes        map[string][]wire.Route // by name
-	ranking       *ranking                // nil without Config.Site, or with a single address
-	seen          *sightings
+	cfg     Config
+	nodes   []*node
+	routing *routing
+	routes  map[string][]wire.Route // by name
+	ranking *ranking                // nil without Config.Site, or with a single address
+	seen    *sightings
 }
 
 // node is one of the configured addresses.
@@ -164,7 +170,7 @@ func New(c Config) (*Client, error) {
 	if len(c.Addrs) == 0 {
 		return nil, errors.New("client: no address")
 	}
-	cl := &Client{cfg: c, routes: routesByName()}
+	cl := &Client{cfg: c, routes: routesByName(), routing: &routing{avoided: map[*node]avoidance{}}}
 	for i, addr := range c.Addrs {
 		u, err := url.Parse(addr)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -204,6 +210,20 @@ func New(c Config) (*Client, error) {
 	return cl, nil
 }
 
+// As returns a client that takes its credentials, Session, Account, Region and UserAgent from cfg. It shares all else
+// with c, including its connections, their TLS certificate, and what it knows about the nodes.
+func (c *Client) As(cfg Config) *Client {
+	d := *c
+	d.cfg.AccessKeyID = cfg.AccessKeyID
+	d.cfg.SecretAccessKey = cfg.SecretAccessKey
+	d.cfg.SessionToken = cfg.SessionToken
+	d.cfg.Session = cfg.Session
+	d.cfg.Account = cfg.Account
+	d.cfg.Region = cfg.Region
+	d.cfg.UserAgent = cmp.Or(cfg.UserAgent, c.cfg.UserAgent)
+	return &d
+}
+
 // Meta holds the metadata of a response.
 type Meta struct {
 	Addr      string // address of the node that responded
@@ -232,6 +252,7 @@ type options struct {
 	noTimeout      bool
 	ifNewest       bool // the present attempt carries wire.HeaderIfNewest
 	meta           *Meta
+	answer         any // receives the response; each hedged attempt has its own
 }
 
 // Option configures one call.

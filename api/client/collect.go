@@ -32,7 +32,7 @@ func collectCall[Answer any](ctx context.Context, c *Client, route string, reque
 		return nil, err
 	}
 	err = c.tryNodes(ctx, target{firstAddrOnly: pinned, retry: retryAlways}, o,
-		func(ctx context.Context, n *node) error {
+		func(ctx context.Context, n *node, o *options) error {
 			return c.attempt(ctx, n, send, o, answer)
 		})
 	if err != nil {

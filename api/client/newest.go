@@ -64,8 +64,7 @@ func (e *leftBehindError) Error() string {
 }
 
 // askIfNewest makes one attempt at n, unless n was left behind.
-func (c *Client) askIfNewest(ctx context.Context, t target, o *options, n *node,
-	ask func(context.Context, *node) error) error {
+func (c *Client) askIfNewest(ctx context.Context, t target, o *options, n *node, ask askFunc) error {
 	if len(c.nodes) == 1 || t.aboutNode || t.firstAddrOnly && !t.isChange {
 		return c.withTimeout(ctx, o, n, ask)
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -63,7 +64,7 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 	// Setting o.wait turns off the timeout in withTimeout. The node does not see this option, because the request is
 	// already encoded.
 	o.wait = "all"
-	ask := func(ctx context.Context, n *node) error {
+	ask := func(ctx context.Context, n *node, o *options) error {
 		if begun {
 			return errors.New("the connection to the node was lost during the backup; run the snapshot save again")
 		}
@@ -83,7 +84,7 @@ func (c *Client) getSystem(ctx context.Context, n *node, route string, header ht
 	header.Set("User-Agent", c.cfg.UserAgent)
 	send, o := &preparedRequest{method: http.MethodGet, path: wire.SystemRoute(route).Path, header: header},
 		applyOptions(nil)
-	return c.withTimeout(ctx, o, n, func(ctx context.Context, n *node) error {
+	return c.withTimeout(ctx, o, n, func(ctx context.Context, n *node, o *options) error {
 		return c.exchange(ctx, n, send, o, take)
 	})
 }
@@ -147,9 +148,11 @@ func firstFit[Answer any](ctx context.Context, c *Client, route string, fits fun
 	o := applyOptions(nil)
 	send := &preparedRequest{method: http.MethodGet, path: wire.SystemRoute(route).Path,
 		header: http.Header{"User-Agent": {c.cfg.UserAgent}}}
-	var last *Answer
-	t := target{retry: retryAlways, bySite: true, once: true}
-	err := c.tryNodes(ctx, t, o, func(ctx context.Context, n *node) error {
+	fit := new(Answer)
+	o.answer = fit
+	var last atomic.Pointer[Answer]
+	t := target{retry: retryAlways, bySite: true, once: true, hedged: true}
+	err := c.tryNodes(ctx, t, o, func(ctx context.Context, n *node, o *options) error {
 		return c.exchange(ctx, n, send, o, func(r *http.Response, body []byte) error {
 			if r.StatusCode != http.StatusOK && (route != wire.Health || !carriesHealth(r)) {
 				return responseError(n, r, body)
@@ -158,17 +161,21 @@ func firstFit[Answer any](ctx context.Context, c *Client, route string, fits fun
 			if err := decodeResponse(n, http.StatusOK, body, o, answer); err != nil {
 				return err
 			}
-			last = answer
+			last.Store(answer)
 			if !fits(answer) {
 				return errors.New("the node does not know")
 			}
+			*o.answer.(*Answer) = *answer
 			return nil
 		})
 	})
-	if last == nil {
+	if err == nil {
+		return fit, nil
+	}
+	if last.Load() == nil {
 		return nil, err
 	}
-	return last, nil
+	return last.Load(), nil
 }
 
 // carriesHealth reports whether a response of the health route has a node's health, rather than an error.
@@ -191,7 +198,7 @@ func (c *Client) Unseal(ctx context.Context, r UnsealRequest) (*UnsealAnswer, er
 	if err != nil {
 		return nil, err
 	}
-	err = c.tryNodes(ctx, targetOf(rt, &r), o, func(limited context.Context, n *node) error {
+	err = c.tryNodes(ctx, targetOf(rt, &r), o, func(limited context.Context, n *node, o *options) error {
 		err := c.attempt(limited, n, send, o, answer)
 		if err != nil && limited.Err() != nil && c.waitForUnseal(ctx, n, &answer.SealStatus) {
 			return nil
@@ -214,7 +221,7 @@ func (c *Client) waitForUnseal(ctx context.Context, n *node, status *SealStatus)
 	}
 	for opening, silent := false, 0; !opening || pause(ctx, nil); {
 		*status = SealStatus{}
-		switch err := c.withTimeout(ctx, o, n, func(ctx context.Context, n *node) error {
+		switch err := c.withTimeout(ctx, o, n, func(ctx context.Context, n *node, o *options) error {
 			return c.attempt(ctx, n, send, o, status)
 		}); {
 		case err == nil && status.Opening:

@@ -52,6 +52,7 @@ func newRanking(c *Client) *ranking {
 // nodes' health.
 func (c *Client) PreferredAddrs(ctx context.Context) (addrs []string) {
 	order := c.nodesInTryOrder()
+	c.sortAvoided(order)
 	if c.ranking != nil {
 		c.ranking.sort(ctx, order, false)
 	}
@@ -72,9 +73,14 @@ func (c *Client) PreferredAddrs(ctx context.Context) (addrs []string) {
 // any node serves: every refusal at a site that is cut off would wait for the time-outs of the lost site. For a
 // change, being near does not help a node that is cut off.
 func (r *ranking) sort(ctx context.Context, nodes []*node, isChange bool) (worthwhile bool) {
+	latest := time.Now().Add(r.client.timeLeft(ctx) / 2) // Leave time for the call itself.
 	for {
 		ranks, wait, changed := r.current()
+		wait = min(wait, time.Until(latest))
 		for i := range ranks {
+			if r.client.routing.isAvoided(r.client.nodes[i]) {
+				ranks[i] = max(ranks[i], rankRefusing)
+			}
 			if isChange && ranks[i] == rankNearCutOff {
 				ranks[i] = rankFarCutOff
 			}

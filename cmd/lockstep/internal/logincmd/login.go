@@ -145,6 +145,9 @@ func (a commands) servingNode(ctx context.Context, o loginOptions) (string, erro
 	if err != nil {
 		return "", err
 	}
+	if len(a.Addrs()) > 1 {
+		_, _ = c.ClusterHealth(ctx) // This moves a hung node to the end. The loop reports the errors.
+	}
 	var failures client.Unanswered
 	for _, addr := range c.PreferredAddrs(ctx) {
 		err := a.checkNode(ctx, addr)
