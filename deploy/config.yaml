@@ -125,6 +125,7 @@ audit:
   #requests_per_second: 0
   #requests_burst: 0
   #max_concurrent: 1024
+  #max_connections: 0
   #max_body_bytes: 1048576
   #max_plaintext_bytes: 4096
   #max_keys_per_account: 100000

@@ -51,7 +51,7 @@ func overloads(n *noisy) []overload {
 		{name: "half closed", conns: 150, senders: each(halfCloses, begun...)},
 		{name: "reset", conns: 150, senders: each(resets, slices.Concat(begun, n.everyDoor("{}"))...)},
 		{name: "slow", conns: 300, senders: each(trickles, begun...)},
-		{name: "silent connections", conns: 1500, kept: 1024, senders: each(holds, message{apiPort, ""})},
+		{name: "silent connections", conns: 1500, senders: each(holds, message{apiPort, ""})},
 		{name: "stalled handshakes", conns: 600, kept: 256, senders: each(holds, hello, hello.short(100))},
 		{name: "stalled large bodies", conns: 280, cpu: 5 * ms, senders: each(holds, shortened(1, stranger.everyDoor(repeat(" ", 1e6)))...)},
 

@@ -62,6 +62,16 @@ type (
 		// DiskLasts is the time until the first of the node's disks is full, as human-readable text.
 		DiskLasts    string            `json:"disk_lasts,omitempty"`
 		Certificates []NodeCertificate `json:"certificates,omitempty"` // the certificates that the node uses
+		// Connections describes the node's client connections. It is absent before release 6.
+		Connections *ConnectionUsage `json:"connections,omitempty"`
+	}
+
+	// ConnectionUsage describes the client connections of a node, on all ports.
+	ConnectionUsage struct {
+		Open    int64 `json:"open"`    // the number of open connections
+		Limit   int64 `json:"limit"`   // the number at which the node begins to evict connections
+		Evicted int64 `json:"evicted"` // the number closed to make room, since the node started
+		Refused int64 `json:"refused"` // the number for which there was no room, since the node started
 	}
 
 	// NodeCertificate reports when a certificate of a node expires.

@@ -27,9 +27,11 @@ import (
 func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service) error {
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
-		Source:      sourceResolver(cfg.TrustedProxies),
-		MissesSite:  s.node.cluster.MissesSite,
-		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused, SpareMemory: s.node.memory.Spare})
+		Source:         sourceResolver(cfg.TrustedProxies),
+		MaxConnections: s.connectionLimit(cfg.Limits.MaxConnections),
+		MissesSite:     s.node.cluster.MissesSite,
+		Concurrency:    cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused,
+		SpareMemory: s.node.memory.Spare})
 	s.node.doors = d
 	router := d.Router()
 	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
@@ -42,7 +44,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 	operations := mountOperationDoors(router, d, cfg, hooks.Version, svc, s.node.isOwnHost)
 	s.node.limiters = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(),
 		"system": system.Limiter()}
-	s.http = door.Server(d.Handler(door.Routed(router)), s.logs.Of("api"))
+	s.http = d.Server(d.Handler(door.Routed(router)))
 
 	s.api = hooks.APIListener
 	if s.api == nil {

@@ -68,7 +68,10 @@ func askKMIP(t *testing.T, d *door.Door, svc failing) string {
 	var served sync.WaitGroup
 	defer served.Wait()
 	defer stop()
-	served.Go(func() { kmip.Serve(ctx, l, kmip.Config{Service: svc, Door: d, Ready: func() bool { return true }}) })
+	served.Go(func() {
+		kmip.Serve(ctx, l, kmip.Config{Service: svc, Door: d, Ready: func() bool { return true },
+			Known: func(*tls.ConnectionState) bool { return true }})
+	})
 	client := &tls.Config{RootCAs: files.pool, Certificates: []tls.Certificate{files.cert}}
 	conn, err := tls.Dial("tcp", l.Addr().String(), client)
 	if err != nil {

@@ -80,6 +80,7 @@ func (n *node) metricsState() metrics.State {
 	s.Memory = metrics.Memory{Limit: usage.Limit, Used: usage.Used, Shed: n.memory.Refused(), Swap: memory.Swap()}
 	if n.doors != nil {
 		s.Memory.Shed += n.doors.Shed()
+		s.Connections = n.doors.Connections()
 	}
 	n.addKeyMetrics(&s)
 	s.OpenItems = n.countOpenItems()
@@ -184,7 +185,7 @@ func (s *Server) openMetricsListener(cfg config.Node, scrapes http.Handler) erro
 	rt := wire.SystemRoute(wire.Metrics)
 	mux := http.NewServeMux()
 	mux.Handle(rt.Method+" "+rt.Path, scrapes)
-	s.metricsHTTP = door.Server(mux, s.logs.Of("api"))
+	s.metricsHTTP = s.node.doors.Server(mux)
 	return nil
 }
 

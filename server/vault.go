@@ -27,7 +27,7 @@ func (s *Server) openVault(cfg config.Node, l net.Listener, d *door.Door, svc va
 		s.vault = renewableListener{l, &s.node.apiTLS}
 	}
 	v := vault.New(vault.Config{Service: svc, Node: s.node, Door: d, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
-	s.vaultHTTP = door.Server(s.node.shedConnections(v.Handler()), s.logs.Of("api"))
+	s.vaultHTTP = d.Server(s.node.shedConnections(v.Handler()))
 	return nil
 }
 

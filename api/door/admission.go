@@ -2,6 +2,7 @@ package door
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -32,6 +33,7 @@ type Admission struct {
 	Body []byte
 
 	door     *Door
+	conn     net.Conn // nil if the request did not come through Door.Server or Door.Serve
 	request  *http.Request
 	response http.ResponseWriter // nil unless the protocol is HTTP
 	began    time.Time
@@ -54,6 +56,7 @@ func (d *Door) Admit(w http.ResponseWriter, q *http.Request) *Admission {
 // AdmitTo is like Admit, but takes a slot of g.
 func (d *Door) AdmitTo(g *Limiter, w http.ResponseWriter, q *http.Request) *Admission {
 	a := &Admission{door: d, request: q, response: w, began: time.Now()}
+	a.conn, _ = q.Context().Value(connKey{}).(net.Conn)
 	if a.refusal = a.readBody(w); a.refusal == nil {
 		a.takeCapacity(g)
 	}
@@ -61,6 +64,7 @@ func (d *Door) AdmitTo(g *Limiter, w http.ResponseWriter, q *http.Request) *Admi
 }
 
 func (a *Admission) takeCapacity(g *Limiter) {
+	a.door.conns.Serving(a.conn)
 	if a.slot = a.door.acquire(g, a.request); a.slot == nil {
 		a.refusal = errBusy()
 	} else if !a.reserveMemory(a.size(), memoryPerRequest+memoryPerByte*a.size()) {
@@ -122,6 +126,9 @@ func (a *Admission) Do(ctx context.Context, s Service, c *gate.Call) (*gate.Resu
 	}
 	result, err := s.Do(ctx, c)
 	a.auditBytes += c.AuditBytes
+	if c.Authenticated || err == nil { // A login has no credentials until it succeeds.
+		a.door.conns.Authenticated(a.conn)
+	}
 	if result != nil && len(result.Unconfirmed) > 0 && a.response != nil {
 		a.unconfirmed = append(a.unconfirmed, result.Unconfirmed...)
 		slices.Sort(a.unconfirmed)

@@ -9,9 +9,9 @@ import (
 	"net/netip"
 	"runtime/debug"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -29,15 +29,12 @@ type Conn struct {
 	// request has what the limits need to know of each message: its sender, its bytes and their number.
 	request http.Request
 
-	from       netip.Prefix
-	known      atomic.Pointer[func() bool]
-	knownUntil time.Time // guarded by slots.mu
+	from netip.Prefix
 }
 
 // Serve calls serve for each connection, until ctx ends. It then closes l, and returns once the requests under way are
 // answered. The function serve must check ctx after it has set a deadline for reading.
 func (d *Door) Serve(ctx context.Context, l net.Listener, serve func(*Conn)) {
-	open := &slots{bySource: map[netip.Prefix]int{}}
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -51,20 +48,28 @@ func (d *Door) Serve(ctx context.Context, l net.Listener, serve func(*Conn)) {
 			time.Sleep(time.Second)
 			continue
 		}
-		c := &Conn{Conn: conn, door: d, from: connSource(conn)}
+		c := &Conn{Conn: conn, door: d, from: connlimit.Source(conn.RemoteAddr().String())}
 		c.request.RemoteAddr = conn.RemoteAddr().String()
 		c.Source = Host(&c.request)
-		if !open.take(c) {
-			c.LogRefusal("a connection was refused", "too many connections are open")
-			conn.Close()
+		if !d.conns.Add(conn) {
 			continue
 		}
 		all.Go(func() {
+			defer d.conns.Remove(conn)
 			defer conn.Close()
-			defer open.release(c)
 			d.serveConn(ctx, c, serve)
 		})
 	}
+}
+
+// KeepWhile protects the connection from eviction while known returns true. Other goroutines call known too. If
+// KeepWhile returns false, too many connections are protected, and the caller must end this one.
+func (c *Conn) KeepWhile(known func() bool) bool {
+	kept := c.door.conns.Pin(c.Conn, known)
+	if !kept {
+		c.LogRefusal("a connection was refused", "KMIP clients hold half of limits.max_connections")
+	}
+	return kept
 }
 
 // stopGrace is how long a client has to take its response from a node that stops.
@@ -91,7 +96,7 @@ func (d *Door) serveConn(ctx context.Context, conn *Conn, serve func(*Conn)) {
 
 // AdmitMessage is like Door.Admit for the next bytes of the connection. After a refusal, the door closes that.
 func (c *Conn) AdmitMessage(length int64) *Admission {
-	a := &Admission{door: c.door, request: &c.request, began: time.Now()}
+	a := &Admission{door: c.door, conn: c.Conn, request: &c.request, began: time.Now()}
 	if most := min(MaxMessage, c.door.bodyLimit); length > most {
 		a.refusal = kms.Errorf(kms.CodeInvalidRequest, "The message is larger than %d bytes.", most)
 		return a
@@ -116,6 +121,7 @@ func (c *Conn) Send(message []byte) error {
 		defer c.door.unsentBudget.Admit(c.from, len(message), cut)()
 	}
 	_, err := c.Write(message)
+	c.door.conns.Idle(c.Conn)
 	return err
 }
 

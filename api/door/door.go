@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -25,13 +25,11 @@ import (
 // These limits apply to a whole server. A handler that legitimately takes longer, such as a write that waits for every
 // member, extends its own write deadline.
 const (
-	headerTimeout      = 10 * time.Second // for reading the request line, the headers, and a body that no handler reads
-	idleTimeout        = 3 * time.Minute  // between two requests on a connection
-	writeTimeout       = time.Minute      // from the end of the headers to the end of the response
-	headerLimit        = 32 << 10         // bytes of the request line and headers
-	connLimit          = 8192             // open connections
-	perSourceConnLimit = 1024             // open connections from one address or IPv6 /64
-	maxUnsentBytes     = 64 << 20         // total bytes of large responses that clients have not read yet
+	headerTimeout  = 10 * time.Second // for reading the request line, the headers, and a body that no handler reads
+	idleTimeout    = 3 * time.Minute  // between two requests on a connection
+	writeTimeout   = time.Minute      // from the end of the headers to the end of the response
+	headerLimit    = 32 << 10         // bytes of the request line and headers
+	maxUnsentBytes = 64 << 20         // total bytes of large responses that clients have not read yet
 )
 
 // Config holds the limits and callbacks of a Door. The zero value is usable.
@@ -55,6 +53,9 @@ type Config struct {
 	// SpareMemory returns how many bytes the requests in progress may use together. It is called for every request. If
 	// it is nil, only the number of requests is limited.
 	SpareMemory func() int64
+	// MaxConnections returns the limit of client connections on all ports together. It is called for every new
+	// connection. The default is DefaultMaxConnections.
+	MaxConnections func() int
 	// MissesSite, if set, reports whether another site may have taken over; see wire.HeaderIfNewest.
 	MissesSite func() bool
 }
@@ -74,6 +75,8 @@ type Door struct {
 	largeBodies     *Limiter          // limits requests with a large body
 	unsentBudget    *connlimit.Budget // limits large responses that are being written
 	memory          *memoryBudget
+	conns           *connlimit.Pool
+	fullLogged      atomic.Pointer[time.Time]
 	buffers         buffers
 	refusals        refusalLog
 	jsonContentType []string // Content-Type header value; shared and never modified
@@ -111,6 +114,10 @@ func New(c Config) *Door {
 		c.Concurrency = 4096
 	}
 	d.Serving, d.memory = NewLimiter(c.Concurrency), newMemoryBudget(c.SpareMemory)
+	if c.MaxConnections == nil {
+		c.MaxConnections = func() int { return DefaultMaxConnections }
+	}
+	d.conns = connlimit.NewPool(c.MaxConnections, d.logFull)
 	return d
 }
 
@@ -274,18 +281,10 @@ func checkPath(q *http.Request) error {
 
 // Server returns an http.Server for h with a door's timeouts, size limits and connection limits. The caller configures
 // TLS and starts listening.
-func Server(h http.Handler, logger *slog.Logger) *http.Server {
-	return newServer(h, logger, connLimit, perSourceConnLimit)
-}
-
-func newServer(h http.Handler, logger *slog.Logger, conns, each int) *http.Server {
-	c := &connCounter{limit: conns, perSourceLimit: each, bySource: map[netip.Prefix]int{}}
-	s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, IdleTimeout: idleTimeout,
-		WriteTimeout: writeTimeout, MaxHeaderBytes: headerLimit, ConnState: c.track, DisableGeneralOptionsHandler: true}
-	if logger != nil {
-		s.ErrorLog = log.New(errorLog{logger}, "", 0)
-	}
-	return s
+func (d *Door) Server(h http.Handler) *http.Server {
+	return &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout,
+		IdleTimeout: idleTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: headerLimit, ConnState: d.track,
+		ConnContext: withConn, DisableGeneralOptionsHandler: true, ErrorLog: log.New(errorLog{d.log}, "", 0)}
 }
 
 // Lean wraps l in a lean.Listener, which serves simple HTTP/1.1 requests faster than net/http does. The listener may

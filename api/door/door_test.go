@@ -41,7 +41,7 @@ func start(t *testing.T, c Config) (*Door, *httptest.Server) {
 	r.Path("/v1/echo/{name}").Handler(d.Methods(map[string]http.HandlerFunc{"GET": echo, "POST": echo}))
 	r.Path("/v1/panic").HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("secret plaintext") })
 	s := httptest.NewUnstartedServer(nil)
-	s.Config = Server(d.Handler(r), slog.New(slog.DiscardHandler))
+	s.Config = d.Server(d.Handler(r))
 	if os.Getenv(launch.LeanHTTP) != "false" {
 		s.Listener = Lean(s.Listener, s.Config)
 	}

@@ -24,7 +24,8 @@ func TestPanicOutsideTheDoorIsAnErrorWithoutItsValue(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			log := make(logLines, 16)
 			s := httptest.NewUnstartedServer(nil)
-			s.Config = Server(http.HandlerFunc(brokenHandler), slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+			logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+			s.Config = New(Config{Logger: logger}).Server(http.HandlerFunc(brokenHandler))
 			if s.EnableHTTP2 = way == "http2"; way == "lean" {
 				s.Listener = Lean(s.Listener, s.Config)
 				s.Start()

@@ -1,7 +1,6 @@
 package door
 
 import (
-	"net"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -17,12 +16,12 @@ type Limiter struct {
 	limit        int64
 	inUse        atomic.Int64
 	refusedCount atomic.Uint64
-	reserve      connCounter // counts the extra slots that Door.acquire hands out once limit is reached
+	reserve      slotCounter // counts the extra slots that Door.acquire hands out once limit is reached
 }
 
 // NewLimiter returns a Limiter that allows limit concurrent requests.
 func NewLimiter(limit int) *Limiter {
-	return &Limiter{limit: int64(limit), reserve: connCounter{limit: limit / 2, perSourceLimit: limit / 16,
+	return &Limiter{limit: int64(limit), reserve: slotCounter{limit: limit / 2, perSourceLimit: limit / 16,
 		bySource: map[netip.Prefix]int{}}}
 }
 
@@ -81,9 +80,8 @@ func (g *Limiter) Limit() int { return int(g.limit) }
 // Release frees a slot that Acquire took.
 func (g *Limiter) Release() { g.inUse.Add(-1) }
 
-// connCounter limits the number of connections, in total and per client address, so that one client cannot take them
-// all. A Limiter also uses it to count its reserve slots.
-type connCounter struct {
+// slotCounter limits the reserve slots of a Limiter, in total and per client address.
+type slotCounter struct {
 	limit, perSourceLimit int
 
 	mu       sync.Mutex
@@ -91,21 +89,8 @@ type connCounter struct {
 	bySource map[netip.Prefix]int // guarded by mu; holds no zero counts
 }
 
-// track is a ConnState hook for http.Server that closes a new connection if it exceeds a limit. The server calls it
-// once with StateNew and once with StateClosed for each connection.
-func (c *connCounter) track(conn net.Conn, state http.ConnState) {
-	switch state {
-	case http.StateNew:
-		if !c.add(connSource(conn)) {
-			conn.Close()
-		}
-	case http.StateClosed:
-		c.remove(connSource(conn))
-	}
-}
-
-// add counts a connection and reports whether it is within the limits.
-func (c *connCounter) add(from netip.Prefix) bool {
+// add counts a slot and reports whether it is within the limits.
+func (c *slotCounter) add(from netip.Prefix) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.total++
@@ -113,7 +98,7 @@ func (c *connCounter) add(from netip.Prefix) bool {
 	return c.total <= c.limit && c.bySource[from] <= c.perSourceLimit
 }
 
-func (c *connCounter) remove(from netip.Prefix) {
+func (c *slotCounter) remove(from netip.Prefix) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.total--
@@ -121,5 +106,3 @@ func (c *connCounter) remove(from netip.Prefix) {
 		delete(c.bySource, from)
 	}
 }
-
-func connSource(conn net.Conn) netip.Prefix { return connlimit.Source(conn.RemoteAddr().String()) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -31,15 +32,21 @@ func TestConnectionsWithoutAValidCertificateMakeRoom(t *testing.T) {
 		unknown := n.connect(newCertificate(t, "db"))
 		check(t, unknown.Handshake())
 		silent := n.connect(quiet.cert)
-		for range 1020 {
+		<-time.After(connlimit.Grace)
+		for range 2 * maxConnections {
 			n.connect(quiet.cert)
+			synctest.Wait()
 		}
 		for _, evicted := range []*client{revoked, unknown, silent} {
-			synctest.Wait()
-			n.connect(quiet.cert).must(op(opDiscover))
 			check(t, evicted.SetDeadline(time.Now().Add(time.Second)))
 			evicted.wantClosed()
 		}
+		for range maxConnections/2 - 1 {
+			n.connect(quiet.cert).must(op(opDiscover))
+		}
+		beyondHalf := n.connect(quiet.cert)
+		check(t, beyondHalf.SetDeadline(time.Now().Add(time.Second)))
+		beyondHalf.wantClosed()
 		quiet.must(op(opDiscover))
 	})
 }

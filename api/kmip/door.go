@@ -51,7 +51,8 @@ func Serve(ctx context.Context, l net.Listener, c Config) {
 	c.Door.Serve(ctx, l, func(conn *door.Conn) {
 		s := &session{Config: c, conn: conn, ctx: context.WithoutCancel(ctx), idle: strangerTimeout}
 		for goOn := s.begin(ctx); goOn; {
-			goOn = s.serveNext(ctx)
+			// A node that lags may learn of the certificate only during the first request.
+			goOn = conn.KeepWhile(s.isKnown) && s.serveNext(ctx)
 		}
 	})
 }
@@ -81,9 +82,10 @@ func (s *session) begin(ctx context.Context) bool {
 		s.logHandshake(err)
 		return false
 	}
-	s.conn.KeepWhile(func() bool { return s.Known(&s.tls) })
 	return true
 }
+
+func (s *session) isKnown() bool { return s.Known(&s.tls) }
 
 func (s *session) logHandshake(err error) {
 	why := err.Error()

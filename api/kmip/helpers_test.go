@@ -177,8 +177,11 @@ func open(t testing.TB, c *servicetest.Cluster, service *servicetest.Node, d *do
 	return n
 }
 
+const maxConnections = 200
+
 func join(t testing.TB, c *servicetest.Cluster) *node {
-	return open(t, c, c.Node(servicetest.Options{}), door.New(door.Config{Concurrency: 64}))
+	return open(t, c, c.Node(servicetest.Options{}), door.New(door.Config{Concurrency: 64,
+		MaxConnections: func() int { return maxConnections }}))
 }
 
 // start returns the node of a new cluster, and a connection of the client db.

@@ -26,6 +26,7 @@ type conn struct {
 	idle atomic.Bool
 	done chan struct{}
 
+	ctx      context.Context
 	remote   string
 	tls      *tls.ConnectionState
 	in       input
@@ -50,6 +51,10 @@ func (c *conn) serve() net.Conn {
 			s.ErrorLog.Printf("panic serving %s\n%s", c.remote, debug.Stack())
 		}
 	}()
+	c.ctx = context.Background()
+	if s.ConnContext != nil {
+		c.ctx = s.ConnContext(c.ctx, c.Conn)
+	}
 	c.remote = c.RemoteAddr().String()
 	if secured, ok := c.Conn.(*tls.Conn); ok {
 		if !c.awaitIdle(s.ReadHeaderTimeout, secured.Handshake) {
@@ -61,12 +66,14 @@ func (c *conn) serve() net.Conn {
 		}
 	}
 	for limit := s.ReadHeaderTimeout; c.awaitIdle(limit, c.in.begin); limit = s.IdleTimeout {
+		c.l.connStateHook(c.Conn, http.StateActive)
 		if !c.in.read() || !c.l.servesPath(c.in.request.URL.Path) {
 			return c.rewind()
 		}
 		if !c.serveRequest() {
 			break
 		}
+		c.l.connStateHook(c.Conn, http.StateIdle)
 	}
 	return nil
 }
@@ -89,7 +96,7 @@ func deadlineAfter(now time.Time, limit time.Duration) time.Time {
 func (c *conn) serveRequest() bool {
 	c.SetWriteDeadline(deadlineAfter(time.Now(), c.l.server.WriteTimeout))
 	ctx := &requestContext{conn: c.Conn}
-	ctx.Context, ctx.cancel = context.WithCancel(context.Background())
+	ctx.Context, ctx.cancel = context.WithCancel(c.ctx)
 	q := &c.in.request
 	*q = *q.WithContext(ctx)
 	q.RemoteAddr, q.TLS = c.remote, c.tls
@@ -195,6 +202,9 @@ func (r *rewound) Close() error {
 	r.mu.Unlock()
 	return r.Conn.Close()
 }
+
+// NetConn returns the accepted connection, by which the hook ConnState recognizes this one.
+func (r *rewound) NetConn() net.Conn { return r.Conn }
 
 // CloseWrite half-closes the connection. net/http needs this to deliver an error response to a client that is still
 // sending.

@@ -37,8 +37,9 @@ type Listener struct {
 }
 
 // Listen wraps inner in a Listener, which the caller passes to s.Serve. The Listener uses the Handler,
-// ReadHeaderTimeout, IdleTimeout, WriteTimeout and ErrorLog of s. It wraps the hook s.ConnState. The hook then sees
-// StateNew and StateClosed once for each connection, whoever serves it.
+// ReadHeaderTimeout, IdleTimeout, WriteTimeout, ConnContext and ErrorLog of s. It wraps the hook s.ConnState. The hook
+// then sees StateNew and StateClosed once for each connection, and StateActive and StateIdle around each request,
+// whoever serves it.
 //
 // The function takes reports whether this package may serve a path. It must return false for paths that stream their
 // response, because this package buffers a response of unknown length until the handler returns.

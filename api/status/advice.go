@@ -21,6 +21,8 @@ func ForSite(advice, site string) string {
 // Advice maps the name of each check to what an operator should do if the check finds a problem. The Reason in a node's
 // health response is also used as a check name. A test verifies that every command in the advice exists.
 var Advice = map[string]string{
+	connectionsFull: "check that clients reuse their connections; the node's log names an address. For more " +
+		"connections, raise limits.max_connections if it is set, or else the node's open-file and memory limits",
 	OpenTrust: "restrict it with 'lockstep role trust {} FILE', then run 'lockstep role revoke-sessions {}'",
 
 	"unreachable": "check that the node is running, and read its log. If its machine is permanently lost, run " +

@@ -22,7 +22,7 @@ const OpenTrust = "open_trust"
 
 // IsReminder reports whether a finding only asks for a review, and so must not change an exit status.
 func IsReminder(f kms.Finding) bool {
-	return f.Check == OpenTrust || wire.WarningCode(f.Check).IsReminder()
+	return f.Check == OpenTrust || f.Check == connectionsFull || wire.WarningCode(f.Check).IsReminder()
 }
 
 // warningsOf returns the warnings of a node of any release.

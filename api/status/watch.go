@@ -3,6 +3,7 @@ package status
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -42,13 +43,17 @@ type nodeReport struct {
 	Minutes map[int64]*callCounts `cbor:"3,keyasint"`
 }
 
+var reportedCounters = []string{"lockstep_audit_missed_records_total", "lockstep_connections_evicted_total",
+	"lockstep_connections_refused_total"}
+
 // Report returns this node's encoded status report.
 func (w *Watch) Report() ([]byte, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var text bytes.Buffer
 	for name, f := range w.takeSample(w.now()).families {
-		if strings.HasPrefix(name, "lockstep_") && f.GetType() == dto.MetricType_GAUGE || name == "lockstep_audit_missed_records_total" {
+		isGauge := strings.HasPrefix(name, "lockstep_") && f.GetType() == dto.MetricType_GAUGE
+		if isGauge || slices.Contains(reportedCounters, name) {
 			if _, err := expfmt.MetricFamilyToText(&text, &dto.MetricFamily{Name: f.Name, Type: f.Type, Metric: f.Metric}); err != nil {
 				return nil, err
 			}
@@ -116,6 +121,7 @@ func (n *Reported) status(m kms.Member) kms.NodeStatus {
 		return kms.NodeStatus{Member: m, LagSeconds: -1}
 	}
 	s := kms.NodeStatus{Member: m, Reported: true, LagSeconds: n.Health.LagSeconds, Audit: told.Audit()}
+	s.Connections = n.Sample.Connections()
 	if told.hasDiskEstimate {
 		s.DiskLasts = told.DaysLeft()
 	}

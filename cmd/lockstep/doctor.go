@@ -31,7 +31,8 @@ func (a commands) doctor() *cobra.Command {
 		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state,
 certificates, free space, the audit log, key shares, backups, versions, storage format levels, voters, sites and fault
 tolerance. It lists keys that nobody can manage, limits that are nearly reached, and changes that are waiting
-for approval. It suggests a fix for each problem, and always lists what it could not check.
+for approval. It shows each node's open and evicted client connections. It suggests a fix for each problem, and always
+lists what it could not check.
 
 The backup check uses the result of each node's last backup. To check that the file still exists, run
 'lockstep operator snapshot verify'.
@@ -176,6 +177,7 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 		fmt.Fprintf(w, "? not checked: %s\n", text)
 	}
 	backupcmd.ListOpenItems(w, "FIRST OPEN ITEMS", d.OpenItems)
+	statuscmd.AppendConnections(w, d.Connections)
 	statuscmd.AppendSites(w, d.Sites)
 	for _, f := range d.Recommended {
 		fmt.Fprintf(w, "\nRecommended:\n- %s\n  %s\n", f.Text, f.Advice)

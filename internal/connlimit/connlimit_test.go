@@ -31,3 +31,12 @@ func TestWhoHoldsMostMakesRoom(t *testing.T) {
 		t.Errorf("after all have left: %+v", r)
 	}
 }
+
+func TestSource(t *testing.T) {
+	for at, want := range map[string]string{"10.0.0.1:4711": "10.0.0.1/32", "[::ffff:10.0.0.1]:4711": "10.0.0.1/32",
+		"[2001:db8:1:2:3:4:5:6]:80": "2001:db8:1:2::/64", "[fe80::1%eth0]:80": "fe80::/64", "pipe": "invalid Prefix"} {
+		if got := Source(at).String(); got != want {
+			t.Errorf("%s is %s", at, got)
+		}
+	}
+}

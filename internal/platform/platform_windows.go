@@ -147,3 +147,6 @@ func Stdout() (*os.File, error) {
 func DetachChild(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
 }
+
+// OpenFileLimit returns how many handles a process may have open.
+func OpenFileLimit() int { return 1 << 24 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"os/exec"
 	"syscall"
@@ -35,6 +36,13 @@ func Harden() error {
 		return fmt.Errorf("cannot disable core dumps: %w", err)
 	}
 	return undumpable()
+}
+
+// OpenFileLimit returns how many files and sockets the process may have open. Go has raised it to the hard limit.
+func OpenFileLimit() int {
+	limit := unix.Rlimit{Cur: 1024}
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // After a failure, the traditional limit stands.
+	return int(min(limit.Cur, math.MaxInt32))
 }
 
 // BootClock returns the time since a fixed moment, including time that the machine spent suspended.

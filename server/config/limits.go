@@ -8,6 +8,7 @@ import (
 type Limits struct {
 	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"maximum request body size in bytes"`
 	MaxConcurrent     int   `yaml:"max_concurrent" help:"maximum concurrent requests; others get status 429"`
+	MaxConnections    int   `yaml:"max_connections" help:"maximum client connections on all ports; 0 is automatic"`
 	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"maximum number of keys per account, across all regions"`
 	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"REST and Vault API plaintext limit, 4096 to 65536"`
 

@@ -79,6 +79,9 @@ func (c *Node) Validate() error {
 	if c.Limits.MaxBodyBytes < 16<<10 || c.Limits.MaxConcurrent < 1 || c.Limits.MaxKeysPerAccount < 1 {
 		bad("limits: max_body_bytes must be at least 16384, and the other limits at least 1")
 	}
+	if c.Limits.MaxConnections < 0 {
+		bad("limits: max_connections must be positive, or 0 for an automatic limit")
+	}
 	if c.Limits.MaxKeyBytes < 0 || c.Limits.MaxKeyBytes > 1<<50 {
 		bad("limits: max_key_bytes_per_account must be from 0 to %d", int64(1<<50))
 	}

@@ -58,6 +58,17 @@ func follow(ctx context.Context, read func() (uint64, error), set func(int64) in
 	}()
 }
 
+// Available returns the Go runtime's memory limit, or the physical memory if that is less.
+func Available() int64 {
+	limit := debug.SetMemoryLimit(-1)
+	if physical, err := physicalMemory(); err == nil {
+		return min(limit, int64(physical))
+	}
+	return limit
+}
+
+var physicalMemory = sync.OnceValues(memlimit.FromSystem)
+
 // Usage is the process's memory in bytes.
 type Usage struct {
 	// Limit is the most that the node may have in use. It is 0 if there is no limit.

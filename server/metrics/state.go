@@ -3,6 +3,7 @@ package metrics
 import (
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -31,11 +32,14 @@ type State struct {
 	CutOff bool
 	Sites  []kms.Site // nil except on the leader
 
-	Cluster   Cluster
-	Raft      Raft
-	Bolt      Bolt
-	Gossip    Gossip
-	Memory    Memory
+	Cluster Cluster
+	Raft    Raft
+	Bolt    Bolt
+	Gossip  Gossip
+	Memory  Memory
+
+	Connections connlimit.Stats
+
 	Queues    []Queue
 	Scheduler []Due
 	Keys      []KeyCount

@@ -60,6 +60,8 @@ type Call struct {
 
 	// AuditBytes is set by Do to the size of the call's audit records.
 	AuditBytes int
+	// Authenticated is set by Do if Auth holds valid credentials.
+	Authenticated bool
 }
 
 // Result is the response to a call. If the call failed, only Epoch and Index are set.

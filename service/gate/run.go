@@ -249,6 +249,7 @@ func (r *Request) authenticate() error {
 		}
 	}
 	r.Principal, r.Scope.Account = p, p.Account
+	r.Call.Authenticated = true
 	return nil
 }
 

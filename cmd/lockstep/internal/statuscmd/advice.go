@@ -28,6 +28,8 @@ type Diagnosis struct {
 	// Reminders never change the exit status. OpenItems has the first few, if the caller may list them.
 	Reminders []kms.Finding       `json:"reminders,omitempty"`
 	OpenItems []ceremony.OpenItem `json:"open_items,omitempty"`
+	// Connections has the client connections of each node that reports them.
+	Connections map[string]*kms.ConnectionUsage `json:"connections,omitempty"`
 }
 
 const maxOpenItemsNamed = 5

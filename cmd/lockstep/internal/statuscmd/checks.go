@@ -30,6 +30,7 @@ var checks = []struct {
 	{name: "whether the key shares are still available", run: plain(judgeShares)},
 	{name: "whether every key can be managed", run: judgeLockedKeys},
 	{name: "usage of each limit", run: judgeLimits, optional: true},
+	{name: "client connections", run: judgeConnections, optional: true},
 	{name: "pending approvals", run: judgeApprovals, optional: true},
 	{name: "trust policies", run: plain(judgeTrust), optional: true, ownAccount: true},
 	{name: rootKeyCheck, run: judgeRootKey, ownAccount: true},
@@ -41,6 +42,17 @@ type doctor struct {
 	report  *status.Report
 	client  *client.Client
 	members []kms.Member
+
+	status    *kms.ClusterStatusAnswer
+	statusErr error
+}
+
+// clusterStatus makes one request for all checks.
+func (d *doctor) clusterStatus(ctx context.Context) (*kms.ClusterStatusAnswer, error) {
+	if d.status == nil && d.statusErr == nil {
+		d.status, d.statusErr = d.client.GetClusterStatus(ctx)
+	}
+	return d.status, d.statusErr
 }
 
 // plain adapts a check that needs only the report and a client.
@@ -108,7 +120,7 @@ func judgeUnsealKeys(ctx context.Context, d *doctor) error {
 }
 
 func judgeLimits(ctx context.Context, d *doctor) error {
-	s, err := d.client.GetClusterStatus(ctx)
+	s, err := d.clusterStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -137,7 +149,7 @@ func judgeApprovals(ctx context.Context, d *doctor) error {
 			Advice: "require two-person approval: see 'lockstep approval enable --help'"})
 		return nil
 	}
-	s, err := d.client.GetClusterStatus(ctx)
+	s, err := d.clusterStatus(ctx)
 	if err != nil {
 		return err
 	}

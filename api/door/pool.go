@@ -1,0 +1,49 @@
+package door
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
+)
+
+// DefaultMaxConnections is the most client connections that a node keeps unless it is configured otherwise.
+const DefaultMaxConnections = 65536
+
+// Connections returns the figures of the client connections on all ports.
+func (d *Door) Connections() connlimit.Stats { return d.conns.Stats() }
+
+// connKey is the context key of a request's net.Conn.
+type connKey struct{}
+
+func withConn(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, conn)
+}
+
+// track is the ConnState hook of every http.Server.
+func (d *Door) track(conn net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		d.conns.Add(conn) // The server finds a refused connection closed.
+	case http.StateActive:
+		d.conns.Receiving(conn)
+	case http.StateIdle:
+		d.conns.Idle(conn)
+	case http.StateClosed, http.StateHijacked:
+		d.conns.Remove(conn)
+	}
+}
+
+// logFull logs at most once a minute that a connection was evicted or refused.
+func (d *Door) logFull(closed net.Addr) {
+	last := d.fullLogged.Load()
+	recent := last != nil && time.Since(*last) < time.Minute
+	if recent || !d.fullLogged.CompareAndSwap(last, new(time.Now())) {
+		return
+	}
+	s := d.conns.Stats()
+	d.log.Warn("the connection limit is reached, so connections are evicted; see limits.max_connections",
+		"open", s.Open, "limit", s.Limit, "evicted", s.Evicted, "refused", s.Refused, "source", closed.String())
+}

@@ -1,0 +1,205 @@
+package connlimit
+
+import (
+	"container/list"
+	"maps"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+const (
+	// Grace is how long an unauthenticated connection has to send a request, before it is evicted first.
+	Grace = 2 * time.Second
+	// recheckInterval keeps a flood from having every pinned connection checked for each new one.
+	recheckInterval = time.Second
+)
+
+// Stats describes a Pool.
+type Stats struct {
+	Open, Pinned, Limit int
+	Evicted, Refused    uint64
+}
+
+// Pool limits the client connections of a node, on all ports together. api/door/DESIGN.md has the order of eviction and
+// its reasons. A Pool is safe for concurrent use. Its methods take a connection or any wrapper with a NetConn method,
+// and ignore one that was evicted.
+type Pool struct {
+	limit  func() int
+	onFull func(closed net.Addr)
+
+	mu               sync.Mutex // guards the remaining fields
+	open             map[net.Conn]*entry
+	pinned           map[*entry]func() bool
+	queues           queues
+	arrivals         list.List // the entries in the state arriving, oldest first
+	rechecked        time.Time
+	evicted, refused uint64
+}
+
+// NewPool returns an empty Pool. It calls limit for each new connection, and onFull for each that Add closes.
+func NewPool(limit func() int, onFull func(closed net.Addr)) *Pool {
+	return &Pool{limit: limit, onFull: onFull, open: map[net.Conn]*entry{}, pinned: map[*entry]func() bool{},
+		queues: queues{bySource: map[netip.Prefix]*[states]queue{}}}
+}
+
+// socket returns the innermost connection. Unlike a TLS connection, it closes without waiting for the client.
+func socket(conn net.Conn) net.Conn {
+	for {
+		wrapper, ok := conn.(interface{ NetConn() net.Conn })
+		if !ok {
+			return conn
+		}
+		conn = wrapper.NetConn()
+	}
+}
+
+// capacity leaves room beside the pinned connections, even if the limit was lowered. The caller holds mu.
+func (p *Pool) capacity() int { return max(p.limit(), 2*len(p.pinned), 1) }
+
+// Add counts a new connection, and evicts another if the Pool is full. If none may be evicted, Add closes the new
+// connection and returns false.
+func (p *Pool) Add(conn net.Conn) bool {
+	if s := p.Stats(); s.Open >= s.Limit {
+		p.recheckPinned()
+	}
+	e := &entry{conn: socket(conn), from: Source(conn.RemoteAddr().String())}
+	evicted, added := p.add(e)
+	if !added {
+		evicted = append(evicted, e)
+	}
+	for _, e := range evicted {
+		e.conn.Close()
+		p.onFull(e.conn.RemoteAddr())
+	}
+	return added
+}
+
+func (p *Pool) add(e *entry) (evicted []*entry, added bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.arrivals.Len() > 0 && time.Since(oldest(&p.arrivals).since) >= Grace {
+		p.move(oldest(&p.arrivals), anonymous)
+	}
+	for capacity := p.capacity(); len(p.open) >= capacity; {
+		victim := p.queues.victim(e.from)
+		if victim == nil {
+			p.refused++
+			return evicted, false
+		}
+		p.remove(victim)
+		p.evicted++
+		evicted = append(evicted, victim)
+	}
+	p.open[e.conn] = e
+	p.move(e, arriving)
+	return evicted, true
+}
+
+// move changes the state of an entry, unless it is pinned. The caller holds mu.
+func (p *Pool) move(e *entry, to state) {
+	if e.state == to || p.pinned[e] != nil {
+		return
+	}
+	if e.state == arriving {
+		p.arrivals.Remove(e.arrival)
+	}
+	if to == arriving {
+		e.arrival = p.arrivals.PushBack(e)
+	}
+	p.queues.move(e, to)
+}
+
+func (p *Pool) remove(e *entry) {
+	p.move(e, unlisted)
+	delete(p.pinned, e)
+	delete(p.open, e.conn)
+}
+
+// update calls change with mu held, if the connection is open.
+func (p *Pool) update(conn net.Conn, change func(*entry)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if e := p.open[socket(conn)]; e != nil {
+		change(e)
+	}
+}
+
+func (p *Pool) set(conn net.Conn, ifAuthenticated, otherwise state) {
+	p.update(conn, func(e *entry) {
+		if e.authenticated {
+			p.move(e, ifAuthenticated)
+		} else {
+			p.move(e, otherwise)
+		}
+	})
+}
+
+// Remove frees the place of a closed connection.
+func (p *Pool) Remove(conn net.Conn) { p.update(conn, p.remove) }
+
+// Receiving notes that a request has begun to arrive.
+func (p *Pool) Receiving(conn net.Conn) { p.set(conn, busy, arriving) }
+
+// Serving notes that a request has arrived completely.
+func (p *Pool) Serving(conn net.Conn) { p.set(conn, busy, busy) }
+
+// Idle notes that the response has been sent.
+func (p *Pool) Idle(conn net.Conn) { p.set(conn, idle, anonymous) }
+
+// Authenticated notes that the current request has valid credentials.
+func (p *Pool) Authenticated(conn net.Conn) {
+	p.update(conn, func(e *entry) { e.authenticated = true })
+}
+
+// Pin exempts a connection from eviction for as long as valid returns true. Any goroutine may call valid. At most half
+// of the limit can be pinned. Beyond that, Pin returns false, and the caller must close the connection.
+func (p *Pool) Pin(conn net.Conn, valid func() bool) bool {
+	needed := false
+	p.update(conn, func(e *entry) { needed = p.pinned[e] == nil })
+	if !needed || !valid() {
+		return true
+	}
+	most := max(p.limit()/2, 1)
+	if p.Stats().Pinned >= most {
+		p.recheckPinned()
+	}
+	pinned := false
+	p.update(conn, func(e *entry) {
+		if len(p.pinned) >= most {
+			p.refused++
+			return
+		}
+		p.move(e, unlisted)
+		p.pinned[e] = valid
+		pinned = true
+	})
+	return pinned
+}
+
+// recheckPinned unpins the connections whose credentials are no longer valid.
+func (p *Pool) recheckPinned() {
+	var due map[*entry]func() bool
+	p.mu.Lock()
+	if time.Since(p.rechecked) >= recheckInterval {
+		p.rechecked = time.Now()
+		due = maps.Clone(p.pinned)
+	}
+	p.mu.Unlock()
+	for e, valid := range due {
+		if !valid() {
+			p.update(e.conn, func(e *entry) {
+				delete(p.pinned, e)
+				p.move(e, anonymous)
+			})
+		}
+	}
+}
+
+// Stats returns the current figures.
+func (p *Pool) Stats() Stats {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return Stats{Open: len(p.open), Pinned: len(p.pinned), Limit: p.capacity(), Evicted: p.evicted, Refused: p.refused}
+}

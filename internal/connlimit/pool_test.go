@@ -1,0 +1,144 @@
+package connlimit
+
+import (
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type fakeConn struct {
+	net.Conn
+	host   byte
+	closed bool
+}
+
+func (c *fakeConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, c.host)} }
+func (c *fakeConn) Close() error         { c.closed = true; return nil }
+
+func poolOf(limit *int) *Pool { return NewPool(func() int { return *limit }, func(net.Addr) {}) }
+
+func always() bool { return true }
+
+// open adds a connection that is described as HOST:STATE.
+func open(p *Pool, description string) *fakeConn {
+	<-time.After(time.Millisecond)
+	c := &fakeConn{host: description[0]}
+	p.Add(c)
+	switch description[2:] {
+	case "slow":
+		<-time.After(Grace)
+		p.Receiving(c) // A late first byte earns no more time.
+	case "anonymous":
+		p.Idle(c)
+	case "idle":
+		p.Authenticated(c)
+		p.Idle(c)
+	case "uploading":
+		p.Authenticated(c)
+		p.Receiving(c)
+		<-time.After(Grace)
+	case "busy":
+		p.Serving(c)
+	case "pinned":
+		p.Pin(c, always)
+		p.Idle(c)
+	case "revoked":
+		valid := true
+		p.Pin(c, func() bool { return valid })
+		valid = false
+	}
+	return c
+}
+
+// The last connection finds the pool full. The one with a star is closed.
+func TestOrderOfEviction(t *testing.T) {
+	for _, line := range []string{
+		"a:idle* a:idle a:new",
+		"a:idle* b:idle c:idle c:new",
+		"a:idle b:idle* b:idle a:new",
+		"a:idle a:idle b:anonymous* c:new",
+		"a:anonymous b:anonymous* b:anonymous c:new",
+		"a:idle a:idle a:slow* a:new",
+		"a:new a:new a:new a:idle* a:new",
+		"a:uploading a:idle* a:new",
+		"a:new a:new b:idle* c:new",
+		"b:idle a:new* a:new a:new a:new",
+		"a:busy a:new* a:new",
+		"a:busy a:busy a:busy b:idle* c:new",
+		"a:busy* a:busy b:new",
+		"a:busy a:busy a:new*",
+		"a:busy b:busy c:new*",
+		"a:busy a:busy a:busy b:new a:new*",
+		"a:busy a:busy a:busy a:busy a:busy b:busy b:idle* b:new",
+		"a:pinned a:pinned b:idle* c:idle d:new",
+		"a:pinned b:idle b:idle a:revoked* c:new",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			words := strings.Fields(line)
+			p := poolOf(new(len(words) - 1))
+			var conns []*fakeConn
+			for _, word := range words {
+				conns = append(conns, open(p, strings.TrimSuffix(word, "*")))
+			}
+			for i, c := range conns {
+				if c.closed != strings.HasSuffix(words[i], "*") {
+					t.Errorf("%s: connection %d is closed: %t", line, i, c.closed)
+				}
+			}
+			if s := p.Stats(); s.Open != s.Limit || s.Evicted+s.Refused != 1 {
+				t.Errorf("%s: %+v", line, s)
+			}
+		})
+	}
+}
+
+func TestHalfCanBePinned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := 6
+		p := poolOf(&limit)
+		first := open(p, "a:pinned")
+		open(p, "a:pinned")
+		open(p, "a:revoked")
+		if !p.Pin(open(p, "a:new"), always) {
+			t.Error("a revoked connection keeps its place")
+		}
+		if p.Pin(open(p, "b:new"), always) || !p.Pin(first, always) {
+			t.Error("the cap must refuse new connections, and only those")
+		}
+		limit = 2
+		open(p, "c:new")
+		if open(p, "c:new").closed || first.closed {
+			t.Error("after the limit was lowered, a new or a pinned connection was closed")
+		}
+	})
+}
+
+func TestPoolKeepsCount(t *testing.T) {
+	p := poolOf(new(20))
+	random := rand.New(rand.NewPCG(1, 2))
+	steps := []func(net.Conn){p.Receiving, p.Serving, p.Idle, p.Authenticated, func(c net.Conn) { p.Pin(c, always) },
+		func(c net.Conn) { c.Close(); p.Remove(c) }}
+	var conns []*fakeConn
+	for range 5000 {
+		c := &fakeConn{host: byte(random.IntN(8))}
+		p.Add(c)
+		conns = append(conns, c)
+		for range 3 {
+			steps[random.IntN(len(steps))](conns[random.IntN(len(conns))])
+		}
+		conns = slices.DeleteFunc(conns, func(c *fakeConn) bool { return c.closed })
+		if s := p.Stats(); s.Open != len(conns) || s.Open > 20 || s.Pinned > 10 {
+			t.Fatalf("%d connections are open: %+v", len(conns), s)
+		}
+	}
+	for _, c := range conns {
+		p.Remove(c)
+	}
+	if len(p.open)+len(p.pinned)+len(p.queues.bySource)+p.arrivals.Len() != 0 {
+		t.Errorf("an empty pool holds %+v", p)
+	}
+}
