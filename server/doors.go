@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"time"
 
 	"github.com/gorilla/mux"
 
@@ -22,6 +23,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service"
 )
 
+// queueTime lets a node work off a burst of requests, and still refuses quickly under lasting overload.
+const queueTime = time.Second
+
 // openAPI registers the routes of all doors and opens the API listener. The system door (init, unseal and health) is
 // registered first. It shares some routes with another door, and must handle those routes while the node is sealed.
 func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service) error {
@@ -31,7 +35,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 		MaxConnections: s.connectionLimit(cfg.Limits.MaxConnections),
 		MissesSite:     s.node.cluster.MissesSite,
 		Concurrency:    cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused,
-		SpareMemory: s.node.memory.Spare})
+		SpareMemory: s.node.memory.Spare, QueueTime: queueTime})
 	s.node.doors = d
 	router := d.Router()
 	scrapes := s.node.metrics.Handler(s.logs.Of("api"))

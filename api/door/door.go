@@ -50,6 +50,8 @@ type Config struct {
 	// Concurrency is the number of requests that all doors together serve at a time. A request counts once its body is
 	// read. Further requests are throttled. The default is 4096.
 	Concurrency int
+	// QueueTime is how long a request beyond Concurrency or LargeBodies waits for a slot before it is throttled.
+	QueueTime time.Duration
 	// SpareMemory returns how many bytes the requests in progress may use together. It is called for every request. If
 	// it is nil, only the number of requests is limited.
 	SpareMemory func() int64
@@ -114,6 +116,8 @@ func New(c Config) *Door {
 		c.Concurrency = 4096
 	}
 	d.Serving, d.memory = NewLimiter(c.Concurrency), newMemoryBudget(c.SpareMemory)
+	d.Serving.patience = c.QueueTime
+	d.largeBodies.patience = c.QueueTime
 	if c.MaxConnections == nil {
 		c.MaxConnections = func() int { return DefaultMaxConnections }
 	}

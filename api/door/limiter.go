@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -13,26 +14,27 @@ import (
 // Limiter limits the number of concurrent requests. Acquire a slot only after the body is read, so that slow clients
 // cannot starve others.
 type Limiter struct {
-	limit        int64
-	inUse        atomic.Int64
+	slots        chan struct{} // has an element for each slot in use
+	patience     time.Duration // how long Door.acquire waits for a slot
 	refusedCount atomic.Uint64
 	reserve      slotCounter // counts the extra slots that Door.acquire hands out once limit is reached
 }
 
 // NewLimiter returns a Limiter that allows limit concurrent requests.
 func NewLimiter(limit int) *Limiter {
-	return &Limiter{limit: int64(limit), reserve: slotCounter{limit: limit / 2, perSourceLimit: limit / 16,
-		bySource: map[netip.Prefix]int{}}}
+	return &Limiter{slots: make(chan struct{}, limit),
+		reserve: slotCounter{limit: limit / 2, perSourceLimit: limit / 16, bySource: map[netip.Prefix]int{}}}
 }
 
 // Acquire takes a slot and reports whether one was free. If so, the caller must call Release. HTTP requests use
 // Door.Admit instead.
 func (g *Limiter) Acquire() bool {
-	if g.inUse.Add(1) <= g.limit {
+	select {
+	case g.slots <- struct{}{}:
 		return true
+	default:
+		return false
 	}
-	g.inUse.Add(-1)
-	return false
 }
 
 // Slot is the capacity that a request holds in a Limiter.
@@ -40,7 +42,7 @@ type Slot interface{ Release() }
 
 // acquire takes a slot of g for the request q, or returns nil if no slot is free. If g is full, acquire falls back on
 // g's reserve, so that a single client address cannot lock out all others. The reserve has half as many slots as g's
-// limit, and each address may use an eighth of the reserve.
+// limit, and each address may use an eighth of the reserve. After that, the request waits in line for g.patience.
 func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
 	if g.Acquire() {
 		return g
@@ -50,6 +52,13 @@ func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
 		return p
 	}
 	p.Release()
+	if g.patience > 0 {
+		select {
+		case g.slots <- struct{}{}:
+			return g
+		case <-time.After(g.patience):
+		}
+	}
 	g.refusedCount.Add(1)
 	return nil
 }
@@ -63,7 +72,7 @@ type reserveSlot struct {
 func (p reserveSlot) Release() { p.limiter.reserve.remove(p.source) }
 
 // InUse returns the number of slots in use, not counting the reserve.
-func (g *Limiter) InUse() int { return int(min(g.inUse.Load(), g.limit)) }
+func (g *Limiter) InUse() int { return len(g.slots) }
 
 // Refused returns the number of requests that got no slot.
 func (g *Limiter) Refused() uint64 { return g.refusedCount.Load() }
@@ -75,10 +84,10 @@ func errBusy() error {
 }
 
 // Limit returns the maximum number of concurrent requests.
-func (g *Limiter) Limit() int { return int(g.limit) }
+func (g *Limiter) Limit() int { return cap(g.slots) }
 
 // Release frees a slot that Acquire took.
-func (g *Limiter) Release() { g.inUse.Add(-1) }
+func (g *Limiter) Release() { <-g.slots }
 
 // slotCounter limits the reserve slots of a Limiter, in total and per client address.
 type slotCounter struct {

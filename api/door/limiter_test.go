@@ -1,6 +1,14 @@
 package door
 
-import "testing"
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
 
 func TestGate(t *testing.T) {
 	g := NewLimiter(2)
@@ -12,5 +20,25 @@ func TestGate(t *testing.T) {
 	g.Release()
 	if !g.Acquire() || g.Acquire() {
 		t.Error("one enters for one that left")
+	}
+}
+
+func TestBurstWaitsForASlot(t *testing.T) {
+	for _, size := range []int{1, 2 * maxSmallBody} {
+		synctest.Test(t, func(t *testing.T) {
+			d := New(Config{Concurrency: 1, LargeBodies: 1, QueueTime: time.Second})
+			admit := func() *Admission {
+				body := strings.NewReader(strings.Repeat(" ", size))
+				return d.Admit(httptest.NewRecorder(), httptest.NewRequest("POST", "/", body))
+			}
+			time.AfterFunc(time.Second/2, admit().Release)
+			if err := admit().Refusal(); err != nil {
+				t.Errorf("%d bytes, after a short wait: %v", size, err)
+			}
+			began := time.Now()
+			if err := admit().Refusal(); kms.CodeOf(err) != kms.CodeThrottled || time.Since(began) != time.Second {
+				t.Errorf("%d bytes, after %v without a slot: %v", size, time.Since(began), err)
+			}
+		})
 	}
 }
