@@ -8,12 +8,12 @@ import (
 	"net/http/httptrace"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -204,11 +204,14 @@ func (c *Client) askHedged(ctx context.Context, t target, o *options, n *node, o
 	return winner, failed[winner.index]
 }
 
+// olderNode matches the refusals of a node that lacks a route or a field. Their wording never changes.
+var olderNode = regexp.MustCompile("nothing at this path|unknown member|no query parameter")
+
 // isConclusive reports whether every node would give this result, so that a slower one is not worth waiting for.
 func isConclusive(err error) bool {
 	e, answered := errors.AsType[*Error](err)
 	return err == nil || answered && e.RequestID != "" && !mayRetry(err, retryAlways) &&
-		!phrase.IsOlderNode(err, "") && (e.Status <= http.StatusConflict || e.Err.Code == kms.CodeDryRun)
+		!olderNode.MatchString(e.Err.Message) && (e.Status <= http.StatusConflict || e.Err.Code == kms.CodeDryRun)
 }
 
 // askConnected is askHedged for a request that must not run at two nodes at once. It leaves n only if another node has
