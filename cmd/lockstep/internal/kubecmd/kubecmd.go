@@ -63,7 +63,7 @@ standard error. With --site, the nodes of that site are tried first.
 			out := nonblock.New(a.Err, nil)
 			defer out.Close()
 			log := logger(out, a.WantsJSON())
-			cluster, err := newNodePool(func() (client.Config, error) { return loadClientConfig(a, credentials) }, log)
+			nodes, err := newCluster(func() (client.Config, error) { return loadClientConfig(a, credentials) }, log)
 			if err != nil {
 				return err
 			}
@@ -74,7 +74,7 @@ standard error. With --site, the nodes of that site are tried first.
 				return err
 			}
 			log.Info("listening", "socket", listener.Addr().String(), "key", key)
-			return serve(ctx, listener, &plugin{key: key, nodes: cluster, log: log, addAdvice: a.WithAdvice})
+			return serve(ctx, listener, &plugin{key: key, nodes: nodes, log: log, addAdvice: a.WithAdvice})
 		},
 	}
 	cmd.Flags().StringVar(&socket, "socket", "", "`path` of the Unix socket; only this user and root can connect")
@@ -101,9 +101,6 @@ func loadClientConfig(a *cli.App, credentials string) (client.Config, error) {
 			"and LOCKSTEP_SECRET_ACCESS_KEY")
 	}
 	cfg, err := a.ClientConfig()
-	if err == nil {
-		_, err = client.New(cfg) // This only validates the addresses.
-	}
 	cfg.UserAgent = "lockstep-kubernetes/" + a.Version
 	return cfg, err
 }

@@ -2,6 +2,7 @@ package kubecmd
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -40,7 +41,7 @@ type plugin struct {
 	kmsv2.UnimplementedKeyManagementServiceServer
 
 	key       string
-	nodes     *nodePool
+	nodes     *cluster
 	log       *slog.Logger
 	addAdvice func(error) error
 
@@ -53,10 +54,7 @@ type plugin struct {
 // indefinitely.
 func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.StatusResponse, error) {
 	_, err := callCluster(ctx, p.nodes, p.key, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
-		_, seen, err := roundTrip(ctx, c, p.key, []byte("status"))
-		if err == nil {
-			err = p.state.advance(seen)
-		}
+		_, err := roundTrip(ctx, c, p.key, []byte("status"), p.state.advance)
 		return struct{}{}, err
 	})
 	if err != nil {
@@ -86,11 +84,12 @@ func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.E
 	call := callLabel("Encrypt", r.Uid)
 	ciphertext, err := callCluster(ctx, p.nodes, known.arn, call,
 		func(ctx context.Context, c *client.Client) ([]byte, error) {
-			ciphertext, seen, err := roundTrip(ctx, c, known.arn, r.Plaintext)
-			if err == nil && seen.isOlderThan(known) {
-				return nil, errStaleNode
-			}
-			return ciphertext, err
+			return roundTrip(ctx, c, known.arn, r.Plaintext, func(seen materialObservation) error {
+				if seen.isOlderThan(known) {
+					return errStaleNode
+				}
+				return nil
+			})
 		})
 	clear(r.Plaintext)
 	if err != nil {
@@ -126,22 +125,30 @@ func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.D
 // roundTrip encrypts the plaintext and then decrypts the result. It decrypts for two reasons. First, the response to
 // Decrypt names the key material that was used. Second, a missing kms:Decrypt permission shows up early. The API server
 // caches what it has decrypted, and would notice the missing permission only after its next restart.
-func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, materialObservation,
-	error) {
+// If accept rejects the material, the next call goes to another node.
+func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte,
+	accept func(materialObservation) error) ([]byte, error) {
 	var meta client.Meta
 	encrypted, err := c.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext,
 		EncryptionContext: encryptionContext}, client.WithMeta(&meta))
 	if err != nil {
-		return nil, materialObservation{}, err
+		return nil, err
 	}
 	decrypted, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: encrypted.KeyID,
 		CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: encryptionContext})
 	if err != nil {
-		return nil, materialObservation{}, err
+		return nil, err
 	}
 	clear(decrypted.Plaintext)
 	at, err := parsePosition(meta.Index)
-	return encrypted.CiphertextBlob, materialObservation{encrypted.KeyID, decrypted.KeyMaterialID, at}, err
+	if err == nil {
+		err = accept(materialObservation{encrypted.KeyID, decrypted.KeyMaterialID, at})
+	}
+	if err != nil {
+		c.Avoid(meta.Addr)
+		return nil, fmt.Errorf("%s: %w", meta.Addr, err)
+	}
+	return encrypted.CiphertextBlob, nil
 }
 
 var safeUIDPattern = text.Pattern(`^[\w-]{1,64}$`)

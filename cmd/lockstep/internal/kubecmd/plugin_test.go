@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -50,7 +51,7 @@ func newRig(t *testing.T) *rig {
 	r.keyID = r.members[0].CreateKey(r.root)
 	r.do(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/k8s", TargetKeyID: r.keyID})
 	log := slog.New(slog.DiscardHandler)
-	nodes, err := newNodePool(func() (client.Config, error) {
+	nodes, err := newCluster(func() (client.Config, error) {
 		return client.Config{Addrs: r.addrs, AccessKeyID: r.root.AccessKeyID, SecretAccessKey: r.root.Secret, Timeout: time.Hour}, nil
 	}, log)
 	check(t, err)
@@ -153,6 +154,16 @@ func TestSilentNodesArePassedOver(t *testing.T) {
 	if _, err := r.Status(ctx, nil); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), r.addrs[0]) {
 		t.Error(err)
 	}
+}
+
+func TestProxyErrorPageIsPassedOver(t *testing.T) {
+	r := newRig(t)
+	proxy := httptest.NewServer(http.NotFoundHandler())
+	defer proxy.Close()
+	r.addrs = []string{proxy.URL, r.addrs[0]}
+	r.encrypt()
+	r.root.Secret = "replaced"
+	r.fails(codes.Unauthenticated)
 }
 
 func TestFailuresAreErrors(t *testing.T) {

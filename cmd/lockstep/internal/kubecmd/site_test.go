@@ -9,8 +9,14 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
+	"github.com/lockstep-kms/lockstep/kms"
 )
+
+func health(ctx context.Context, c *client.Client) (*client.Health, error) {
+	return c.ClusterHealth(ctx)
+}
 
 func TestAsksItsOwnSiteFirst(t *testing.T) {
 	var cfg client.Config
@@ -21,9 +27,8 @@ func TestAsksItsOwnSiteFirst(t *testing.T) {
 		defer node.Close()
 		cfg.Addrs = append(cfg.Addrs, node.URL)
 	}
-	pool, err := newNodePool(func() (client.Config, error) { return cfg, nil }, slog.New(slog.DiscardHandler))
+	pool, err := newCluster(func() (client.Config, error) { return cfg, nil }, slog.New(slog.DiscardHandler))
 	check(t, err)
-	health := func(ctx context.Context, c *client.Client) (*client.Health, error) { return c.Health(ctx) }
 	for _, cfg.Site = range []string{"b", "a"} {
 		wait.Until(t, "a call goes to site "+cfg.Site, func() bool {
 			h, err := callCluster(t.Context(), pool, "alias/k8s", "test", health)
@@ -35,18 +40,23 @@ func TestAsksItsOwnSiteFirst(t *testing.T) {
 func TestAvoidsTheSiteThatWasLeftBehind(t *testing.T) {
 	var cfg client.Config
 	for i, site := range []string{"a", "b"} {
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			fmt.Fprintf(w, `{"can_serve_crypto":true,"misses_site":true,"site":%q,"epoch":%d}`, site, i+1)
-		}))
+		d := door.New(door.Config{MissesSite: func() bool { return true }})
+		node := httptest.NewServer(d.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"can_serve_crypto":true,"misses_site":true,"epoch":%d,"site":%q,"key_id":%[2]q}`,
+				i+1, site)
+		})))
 		defer node.Close()
 		cfg.Addrs = append(cfg.Addrs, node.URL)
 	}
-	pool, err := newNodePool(func() (client.Config, error) { return cfg, nil }, slog.New(slog.DiscardHandler))
+	pool, err := newCluster(func() (client.Config, error) { return cfg, nil }, slog.New(slog.DiscardHandler))
 	check(t, err)
 	for _, cfg.Site = range []string{"", "a"} {
 		wait.Until(t, "only site b is tried", func() bool {
-			order, err := pool.tryOrder(t.Context(), cfg)
-			return err == nil && len(order) == 1 && order[0] == cfg.Addrs[1]
+			answer, err := callCluster(t.Context(), pool, "alias/k8s", "test",
+				func(ctx context.Context, c *client.Client) (*kms.DecryptAnswer, error) {
+					return c.Decrypt(ctx, &kms.DecryptRequest{})
+				})
+			return err == nil && answer.KeyID == "b"
 		})
 	}
 }
