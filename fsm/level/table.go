@@ -59,6 +59,8 @@ var Table = []*Feature{
 	RestoredTokens,
 	Approvals,
 	SuspendedAccounts,
+	LargePlaintexts,
+	RotationQuota,
 }
 
 // These are the features of level 2.
@@ -288,3 +290,10 @@ var Approvals = &Feature{Name: "Approvals", Level: 5, Records: []fsm.Kind{fsm.Ki
 
 // SuspendedAccounts are accounts that an operator has stopped reversibly.
 var SuspendedAccounts = &Feature{Name: "Suspended accounts", Level: 5, Fields: []string{"kms.Account.Suspended"}}
+
+// LargePlaintexts are those above 64 KiB, or above 4,096 bytes by default. Release 5 refuses their ciphertexts.
+var LargePlaintexts = &Feature{Name: "Large plaintexts", Level: 6, Schemas: []string{"kms.MaxPlaintext"}}
+
+// RotationQuota makes a key's record count only rotations through the AWS API. Release 5 reports that count as all.
+var RotationQuota = &Feature{Name: "Separate AWS rotation quotas", Level: 6,
+	Schemas: []string{"kms.Key.OnDemand without other APIs"}}
