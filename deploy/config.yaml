@@ -127,11 +127,14 @@ audit:
   #max_concurrent: 1024
   #max_connections: 0
   #max_body_bytes: 1048576
-  #max_plaintext_bytes: 4096
-  #max_keys_per_account: 100000
+  # 0 means 4096 bytes in the REST API and 512 KiB in the Vault API. Any other value applies to both.
+  #max_plaintext_bytes: 0
+  # 0 means 100000 keys and secrets, and 1000000 secret versions. Any other value applies to each.
+  #max_keys_per_account: 0
   #max_key_bytes_per_account: 0
   #max_secret_bytes_per_account: 268435456
-  #max_secret_value_bytes: 32768
+  # 0 means half of max_body_bytes, from 32 to 512 KiB.
+  #max_secret_value_bytes: 0
 
 # How long the health check returns 503 before the node stops, so that load balancers can drain it.
 #stop_delay: 5s

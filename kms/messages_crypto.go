@@ -4,9 +4,12 @@ package kms
 // with a recipient is refused, whatever its fields are.
 type Recipient map[string]any
 
+// MaxPlaintext is the size in bytes of the largest plaintext that any cluster encrypts.
+const MaxPlaintext = 512 << 10
+
 // These are the requests and responses of the cryptographic operations. In responses, KeyID is the key's ARN.
 type (
-	// EncryptRequest asks for the encryption of up to 4096 bytes.
+	// EncryptRequest asks for the encryption of up to 4096 bytes, unless the cluster has a higher limit.
 	EncryptRequest struct {
 		Plaintext           Sensitive           `json:"plaintext" is:"required,Plaintext"`
 		KeyID               string              `json:"-" path:"key" is:"required,Key"`
@@ -23,8 +26,7 @@ type (
 		EncryptionAlgorithm EncryptionAlgorithm `json:"encryption_algorithm"`
 	}
 
-	// DecryptRequest asks for the plaintext of up to 6144 bytes of ciphertext. KeyID may be empty for
-	// ciphertexts of symmetric keys.
+	// DecryptRequest asks for the plaintext of a ciphertext. KeyID may be empty for ciphertexts of symmetric keys.
 	DecryptRequest struct {
 		Recipient           Recipient           `json:"recipient,omitempty" is:"Recipient"`
 		KeyID               string              `json:"-" path:"key" is:"Key"`

@@ -275,7 +275,7 @@ type (
 		KeyRotationEnabled   bool       `json:"key_rotation_enabled"`
 		RotationPeriodInDays int        `json:"rotation_period_in_days,omitzero"`
 		NextRotationDate     *time.Time `json:"next_rotation_date,omitempty"`
-		// OnDemandRotations is the number of on-demand rotations so far. A key can have at most 25.
+		// OnDemandRotations is the number of on-demand rotations so far. The AWS API allows 25 for a key.
 		OnDemandRotations int `json:"on_demand_rotations"`
 		// WaitingVersion is the newest version that decrypts, but does not encrypt or sign until other sites have it.
 		WaitingVersion int `json:"waiting_version,omitzero"`

@@ -41,6 +41,8 @@ type (
 		Metadata map[string]string  `json:"metadata,omitempty"` // the custom metadata of the secret
 		// Destroyed is the list of versions that this write destroyed because of the secret's max_versions setting.
 		Destroyed []int `json:"destroyed,omitempty"`
+		// Warnings says if the secret is close to its version limit, at which writes fail.
+		Warnings []string `json:"warnings,omitempty"`
 	}
 
 	// SecretVersionEntry describes a version of a secret.

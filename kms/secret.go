@@ -134,8 +134,8 @@ var ErrCheckAndSet = errors.New("check-and-set parameter did not match the curre
 // ErrCheckAndSetRequired is like ErrCheckAndSet, for a write that lacks the parameter.
 var ErrCheckAndSetRequired = errors.New("check-and-set parameter required for this call")
 
-// The size in bytes of a secret's value is limited by a setting, which has this default and this maximum. The maximum
-// is what Vault's integrated storage takes.
+// The size in bytes of a secret's value is limited by a setting, which has this minimum and this maximum. The minimum
+// was the default up to release 5. The maximum is what Vault's integrated storage takes.
 const (
 	DefaultMaxSecretValue = 32 << 10
 	MaxSecretValue        = 1 << 20

@@ -127,7 +127,7 @@ type Key struct {
 	DefaultPolicy bool      `cbor:"11,keyasint,omitempty"`
 	Managed       string    `cbor:"12,keyasint,omitempty"` // alias/aws/NAME for a managed key; "" for a customer key
 	Rotation      *Rotation `cbor:"13,keyasint,omitempty"` // nil if automatic rotation is off
-	OnDemand      uint8     `cbor:"14,keyasint,omitempty"` // number of on-demand rotations so far
+	OnDemand      uint8     `cbor:"14,keyasint,omitempty"` // rotations that count toward the AWS API's quota
 	// Deletion is the time of the scheduled deletion in Unix milliseconds. It is 0 if no deletion is pending or if the
 	// deletion is waiting for replica keys.
 	Deletion    int64        `cbor:"15,keyasint,omitempty"`

@@ -26,7 +26,8 @@ func (s *Server) openVault(cfg config.Node, l net.Listener, d *door.Door, svc va
 	if s.node.apiTLS.Load() != nil {
 		s.vault = renewableListener{l, &s.node.apiTLS}
 	}
-	v := vault.New(vault.Config{Service: svc, Node: s.node, Door: d, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
+	v := vault.New(vault.Config{Service: svc, Node: s.node, Door: d, MaxPlaintext: cfg.Limits.MaxPlaintextBytes,
+		DefaultPlaintext: cfg.Limits.DefaultPayload()})
 	s.vaultHTTP = d.Server(s.node.shedConnections(v.Handler()))
 	return nil
 }

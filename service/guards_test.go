@@ -310,7 +310,7 @@ func TestEveryReadIsRecorded(t *testing.T) {
 	view := w.Catalog.View()
 	key, _ := view.Key(st.AliceScope, raw)
 	examples := []any{key, "a/b", int64(1), view.IDs().Rekey(), []fsm.Write{{Kind: fsm.KindSecret}},
-		&kms.Object{Attributes: kms.ObjectAttributes{Name: "a"}},
+		&kms.Object{Attributes: kms.ObjectAttributes{Name: "a"}}, func(int) error { return nil },
 		&kms.Key{State: kms.StateEnabled, External: &kms.ExternalKey{}}}
 	guards := func(v *catalog.View) int {
 		var txn fsm.Txn

@@ -30,7 +30,7 @@ type api struct {
 }
 
 // kmsAPI describes AWS KMS, whose name in the protocol is TrentService.
-var kmsAPI = api{prefix: "TrentService.", scope: aws.Scope{Name: "awskms", Services: []string{"kms"}},
+var kmsAPI = api{prefix: "TrentService.", scope: aws.Scope{Name: gate.AWSDoor, Services: []string{"kms"}},
 	messageField: "message"}
 
 // action connects one operation to the structs of its AWS request and response. It is immutable after bind.

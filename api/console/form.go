@@ -23,12 +23,12 @@ const (
 var fieldLimits = map[string]int{
 	"document":    64 << 10, // a policy, with its white space
 	"context":     64 << 10, // an encryption context, or the conditions of a simulation
-	secretField:   64 << 10, // a secret's value, with its white space
+	secretField:   1 << 20,  // a secret's value, with its white space
 	"tags":        48 << 10,
-	"description": 32 << 10, // 8,192 characters
-	"text":        16 << 10, // a plaintext or a message
-	"made":        96 << 10, // the ciphertext of the largest plaintext, in base64
-	"handouts":    16 << 10, // 32 key shares and a secret access key, encrypted
+	"description": 32 << 10,  // 8,192 characters
+	"text":        16 << 10,  // a plaintext or a message
+	"made":        704 << 10, // the ciphertext of the largest plaintext, in base64
+	"handouts":    16 << 10,  // 32 key shares and a secret access key, encrypted
 
 	// Only the size of a URL limits these.
 	"next": 32 << 10, "marker": 32 << 10, "code": 32 << 10, "error_description": 32 << 10,

@@ -114,9 +114,12 @@ func loadSecretIntoForm(v *visit) error {
 		return err
 	}
 	defer gate.WipeAnswer(a)
-	text := indentJSON(string(a.Value))
-	if len(text) > fieldLimits[secretField] {
-		text = string(a.Value)
+	const maxIndented = 64 << 10 // Indentation can multiply the size, and the form must fit into a request.
+	text := string(a.Value)
+	if len(text) <= maxIndented {
+		if indented := indentJSON(text); len(indented) <= maxIndented {
+			text = indented
+		}
 	}
 	v.form.Set(secretField, text)
 	v.form.Set("was", r.Name)
@@ -151,6 +154,9 @@ func saveSecret(v *visit) (err error) {
 	done := fmt.Sprintf("Version %d was saved.", a.Version.Version)
 	if len(a.Destroyed) > 0 {
 		done += " This write destroyed " + formatVersions(a.Destroyed) + "."
+	}
+	for _, warning := range a.Warnings {
+		done += " " + warning
 	}
 	v.showEquivalent(kms.OpPutSecret, r)
 	v.redirect(v.SecretPage(r.Name), flashMessage{Text: done, Same: v.Same})

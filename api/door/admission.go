@@ -124,9 +124,10 @@ func (a *Admission) Do(ctx context.Context, s Service, c *gate.Call) (*gate.Resu
 	if (q.Method == http.MethodGet || q.Method == http.MethodHead) && q.Header["Sec-Fetch-Site"] != nil {
 		c.NoCreate = true
 	}
+	c.Memory = a
 	result, err := s.Do(ctx, c)
 	a.auditBytes += c.AuditBytes
-	if c.Authenticated || err == nil { // A login has no credentials until it succeeds.
+	if c.Authenticated {
 		a.door.conns.Authenticated(a.conn)
 	}
 	if result != nil && len(result.Unconfirmed) > 0 && a.response != nil {

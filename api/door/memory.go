@@ -42,8 +42,9 @@ func newMemoryBudget(spare func() int64) *memoryBudget {
 
 // reservation is what one request holds of the memoryBudget.
 type reservation struct {
-	bytes int64
-	lane  Slot
+	bytes  int64
+	lane   Slot
+	stored int // the most that Reserve has granted
 }
 
 // reserveMemory reserves cost more bytes for a request of the given size, or else a slot in the ordinary lanes. It
@@ -59,6 +60,22 @@ func (a *Admission) reserveMemory(size, cost int) bool {
 	}
 	m.reserved.Add(-int64(cost))
 	return a.takeLane(&m.ordinary, size)
+}
+
+// Reserve raises the memory that the request holds for stored data to the given number of bytes.
+func (a *Admission) Reserve(bytes int) error {
+	if bytes <= a.memory.stored {
+		return nil
+	}
+	if a.size()+a.memory.stored <= maxUsualRequest { // The request no longer counts as usual.
+		release(&a.memory.lane)
+	}
+	if !a.reserveMemory(bytes, bytes-a.memory.stored) {
+		a.refusal = errShortOfMemory
+		return a.refusal
+	}
+	a.memory.stored = bytes
+	return nil
 }
 
 // takeLane takes a slot in l for a request of the given size, and reports whether one was free.

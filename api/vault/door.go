@@ -34,24 +34,27 @@ type Node interface {
 
 // Config configures a Door.
 type Config struct {
-	Service      Service
-	Node         Node
-	Door         *door.Door
-	MaxPlaintext int // size limit in bytes for encrypt; 0 means the service's default
+	Service          Service
+	Node             Node
+	Door             *door.Door
+	MaxPlaintext     int // size limit in bytes for encrypt; 0 means the service's default
+	DefaultPlaintext int // replaces the service's default from level 6
 }
 
 // Door serves Vault's API. It is safe for concurrent use.
 type Door struct {
-	service      Service
-	node         Node
-	shared       *door.Door
-	maxPlaintext int
-	routes       []route
+	service          Service
+	node             Node
+	shared           *door.Door
+	maxPlaintext     int
+	defaultPlaintext int
+	routes           []route
 }
 
 // New returns the door.
 func New(c Config) *Door {
-	return &Door{service: c.Service, node: c.Node, shared: c.Door, maxPlaintext: c.MaxPlaintext,
+	return &Door{service: c.Service, node: c.Node, shared: c.Door,
+		maxPlaintext: c.MaxPlaintext, defaultPlaintext: c.DefaultPlaintext,
 		routes: slices.Concat(systemRoutes, mountRoutes, toolRoutes, tokenRoutes, transitRoutes, hashRoutes, kvRoutes)}
 }
 

@@ -83,6 +83,9 @@ func readSubkeys(r *request) (*response, error) {
 func (r *request) readVersion(field string, show func(value []byte) []byte) (*response, error) {
 	version := r.parseNumber("version", queryValue(r.http, "version"), 0)
 	a, err := call[kms.GetSecretAnswer](r, kms.OpGetSecret, &kms.GetSecretRequest{Name: r.secretName(), Version: version})
+	if err == nil && field == "subkeys" && len(a.Value) > kms.DefaultMaxSecretValue {
+		err = r.admission.Reserve(secrets.ParseCost * len(a.Value))
+	}
 	if gone, ok := errors.AsType[*kms.SecretGone](err); ok {
 		return &response{status: http.StatusNotFound,
 			data: object{field: nil, "metadata": entryMetadata(gone.SecretVersionEntry, nil)}}, nil
@@ -136,7 +139,7 @@ func (r *request) addVersion(message any) (*response, error) {
 	if err != nil {
 		return nil, putError(err)
 	}
-	return &response{data: entryMetadata(a.Version, a.Metadata)}, nil
+	return &response{data: entryMetadata(a.Version, a.Metadata), warnings: a.Warnings}, nil
 }
 
 // putError gives check-and-set errors Vault's wording, and returns other errors unchanged.

@@ -139,7 +139,14 @@ func writeValueRequest(r *request) any {
 	return q
 }
 
-func writeValueResponse(_ *request, _ any, err error) (*response, error) { return nil, putError(err) }
+func writeValueResponse(r *request, answer any, err error) (*response, error) {
+	if put, ok := answer.(*kms.PutSecretAnswer); ok {
+		for _, warning := range put.Warnings { // noContent would also report the secret's fields as unknown.
+			r.w.Header().Add(headerWarning, warning)
+		}
+	}
+	return nil, putError(err)
+}
 
 func deleteValueRequest(r *request) any { return &kms.SecretVersionsRequest{Name: r.secretName()} }
 

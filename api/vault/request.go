@@ -113,7 +113,8 @@ func (r *request) do(op *kms.Operation, message any, options ...func(*gate.Call)
 	q, source := r.http, r.door.shared.Source(r.http)
 	c := &gate.Call{
 		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr, Dialect: r.rulesFor(op),
-		Region: q.Header.Get(wire.HeaderRegion), MaxPlaintext: r.door.maxPlaintext,
+		Region:       q.Header.Get(wire.HeaderRegion),
+		MaxPlaintext: r.door.maxPlaintext, DefaultPlaintext: r.door.defaultPlaintext,
 		RequestID: door.RequestID(r.w), Source: source, UserAgent: q.UserAgent(), Door: doorName, TLS: q.TLS != nil,
 		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: authHeader(r.token), Source: source, TLS: q.TLS},
 	}

@@ -144,7 +144,7 @@ func createMissingKey(r *request, inputs []encryptionInput, notFound error) erro
 	for _, in := range inputs {
 		q, kind := in.message, typeNamed(cmp.Or(in.text("type"), kms.VaultAES256))
 		switch {
-		case in.firstErr != nil || q.CheckSizes(r.door.maxPlaintext) != nil:
+		case in.firstErr != nil || q.CheckSizes(cmp.Or(r.door.maxPlaintext, r.door.defaultPlaintext)) != nil:
 		case q.KeyVersion > 1:
 			return notFound
 		case kind.spec != kms.SymmetricDefault:

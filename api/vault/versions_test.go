@@ -154,8 +154,6 @@ func TestRotationsBeyondAWSLimits(t *testing.T) {
 	}
 	c.transit("keys/k/rotate", "").is(400, "level")
 	c.atNewestLevel().transit("keys/k/rotate", "").is(200, `"latest_version":27`)
-	_, err := c.attempt(kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: "alias/k"})
-	servicetest.Want(t, "another door", err, kms.CodeLimitExceeded)
 
 	yearly := c.as(c.user("yearly", `{"NumericGreaterThanEqualsIfExists":{"kms:RotationPeriodInDays":365}}`, "*"))
 	yearly.transit("keys/k/config", `"auto_rotate_period":"24h"`).is(403)

@@ -48,7 +48,7 @@ func OfKey(k *kms.Key) (all []Use) {
 	if count < 2 || k.State != kms.StateEnabled {
 		return all
 	}
-	// Neither a schedule nor the Vault API is bound by the limit. More versions than it allows show that one is used.
+	// Only the AWS API is bound by the limit. More versions than it allows show that the key rotates in another way.
 	if k.Rotation == nil && count <= Rotations.Max+1 {
 		all = append(all, Rotations.Use(int(k.OnDemand)))
 	}

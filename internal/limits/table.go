@@ -42,7 +42,8 @@ var (
 		"revoke unused ones with 'lockstep grant revoke', or spread them over more keys")
 	KeyRegions = fixed("key_regions", 8, "regions", "key", Silent, "delete an unused replica key")
 	Rotations  = fixed("on_demand_rotations", 25, "on-demand rotations", "key", Reminder,
-		"rotate on a schedule with 'lockstep key rotation enable', or move to a new key")
+		"only the AWS API has this limit, so use 'lockstep key rotate', or rotate on a schedule with "+
+			"'lockstep key rotation enable'")
 	KeyVersions = fixed("key_versions", kms.MaxKeyVersions, "versions", "key", Reminder,
 		"a key at this limit still works but no longer rotates, so point its aliases to a new key with "+
 			"'lockstep alias update'")

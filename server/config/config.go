@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/settings"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -170,9 +169,7 @@ func Default() Node {
 		Console: true, LeanHTTP: true,
 		Backup: Backup{Retain: 30 * 24 * time.Hour},
 		Log:    Log{Level: "info", Format: "text"},
-		Limits: Limits{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: gate.DefaultMaxKeys,
-			MaxPlaintextBytes: 4096, MaxSecretBytes: gate.DefaultMaxSecretBytes,
-			MaxSecretValueBytes: kms.DefaultMaxSecretValue},
+		Limits: Limits{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxSecretBytes: gate.DefaultMaxSecretBytes},
 		Raft: Raft{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: defaultElectionTimeout,
 			CommitTimeout: 5 * time.Millisecond,
 			TrailingLogs:  200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,

@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/logs"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/keystore"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -76,8 +77,9 @@ func (c *Node) Validate() error {
 	c.validateBackup(bad)
 	c.validateAutoUnseal(bad)
 	validateLog(c.Log, bad)
-	if c.Limits.MaxBodyBytes < 16<<10 || c.Limits.MaxConcurrent < 1 || c.Limits.MaxKeysPerAccount < 1 {
-		bad("limits: max_body_bytes must be at least 16384, and the other limits at least 1")
+	if c.Limits.MaxBodyBytes < 16<<10 || c.Limits.MaxConcurrent < 1 || c.Limits.MaxKeysPerAccount < 0 {
+		bad("limits: max_body_bytes must be at least 16384, max_concurrent at least 1, and max_keys_per_account " +
+			"at least 0")
 	}
 	if c.Limits.MaxConnections < 0 {
 		bad("limits: max_connections must be positive, or 0 for an automatic limit")
@@ -89,14 +91,18 @@ func (c *Node) Validate() error {
 		bad("limits: max_secret_bytes_per_account must be from 1 to %d", int64(1<<50))
 	}
 	switch size := c.Limits.MaxSecretValueBytes; {
+	case size == 0:
 	case size < kms.DefaultMaxSecretValue || size > kms.MaxSecretValue:
 		bad("limits: max_secret_value_bytes must be from %d to %d", kms.DefaultMaxSecretValue, kms.MaxSecretValue)
 	case size > kms.DefaultMaxSecretValue && c.Limits.MaxBodyBytes < 2*int64(size): // The REST API takes base64.
 		bad("limits: max_secret_value_bytes needs a larger request size: set max_body_bytes to %d or more",
 			2*size)
 	}
-	if c.Limits.MaxPlaintextBytes < 4096 || c.Limits.MaxPlaintextBytes > 64<<10 {
-		bad("limits: max_plaintext_bytes must be from 4096 to 65536")
+	switch size := c.Limits.MaxPlaintextBytes; {
+	case size != 0 && size < 4096 || size > kms.MaxPlaintext:
+		bad("limits: max_plaintext_bytes must be from 4096 to %d", kms.MaxPlaintext)
+	case size > gate.MaxPlaintextOfLevel5 && size > c.Limits.DefaultPayload():
+		bad("limits: max_plaintext_bytes needs a larger request size: set max_body_bytes to %d or more", 2*size)
 	}
 	if c.Limits.RequestsPerSecond < 0 || c.Limits.RequestsBurst < 0 {
 		bad("limits: requests_per_second and requests_burst must not be negative")

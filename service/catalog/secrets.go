@@ -105,12 +105,22 @@ func (v *View) openSecret(s kms.Scope, name string) (*kms.Secret, error) {
 // SecretValue returns the ciphertext of an existing version of a secret. It returns CodeUnavailable if the record
 // cannot be read. The caller must not change the ciphertext.
 func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
+	return v.SecretValueIf(s, version, func(int) error { return nil })
+}
+
+// SecretValueIf is like SecretValue, but passes the size of a record to admit before it decrypts the record.
+func (v *View) SecretValueIf(s *kms.Secret, version int, admit func(size int) error) ([]byte, error) {
 	if v.reads != nil {
 		v.read(fsm.KindSecret, v.IDs().Secret(s.Scope, s.Name).ID)
 	}
 	values := v.Peek("every change of a value also writes its secret's record")
 	return v.session.caches.values.get(values, valueKey{s.Scope, s.Name, version}, func(v *View) ([]byte, int, error) {
-		body, err := v.Open(v.IDs().SecretValue(s.Scope, s.Name, version))
+		ref := v.IDs().SecretValue(s.Scope, s.Name, version)
+		record, _ := v.state.GetAny(ref.Kind, ref.ID)
+		if err := admit(len(record.Body)); err != nil {
+			return nil, 0, err
+		}
+		body, err := v.Open(ref)
 		if err != nil {
 			return nil, 0, unavailable(err)
 		}

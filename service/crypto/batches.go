@@ -29,9 +29,8 @@ func batchHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 func encryptBatch(r *gate.Request, q *kms.EncryptBatchRequest) (any, error) {
-	length := validate.Shape{Min: 1, Max: maxPlaintext(r)}
 	return serveBatch(r, q.Items, func(b *batch, item *kms.EncryptItem, out *kms.BatchResult) (*itemGroup, error) {
-		p := b.groupForRequestKey(item.EncryptionContext, length.CheckLength("plaintext", len(item.Plaintext)))
+		p := b.groupForRequestKey(item.EncryptionContext, checkPlaintext(r, len(item.Plaintext)))
 		err := p.refusal
 		if err == nil {
 			out.CiphertextBlob, err = encryptWithKey(r, p.key, kms.AlgorithmSymmetricDefault, p.context, item.Plaintext)

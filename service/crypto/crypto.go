@@ -287,13 +287,8 @@ func keyForEncryption(r *gate.Request, action string, a kms.EncryptionAlgorithm,
 	return k, err
 }
 
-var defaultMaxPlaintext = validate.Named("Plaintext").Max
-
-// maxPlaintext returns the plaintext size limit in bytes for the request's door.
-func maxPlaintext(r *gate.Request) int { return cmp.Or(r.Call.MaxPlaintext, defaultMaxPlaintext) }
-
-func parsePlaintext(r *gate.Request, m *validate.Field, v reflect.Value) error {
-	return (&validate.Shape{Min: 1, Max: maxPlaintext(r)}).CheckLength(m.Name, v.Len())
+func parsePlaintext(r *gate.Request, _ *validate.Field, v reflect.Value) error {
+	return checkPlaintext(r, v.Len())
 }
 
 func parseContext(r *gate.Request, m *validate.Field, v reflect.Value) error {
@@ -366,7 +361,7 @@ func checkDecryptInput(r *gate.Request, s decryptInput) error {
 	case s.ignoreCiphertext && len(s.ciphertext) == 0:
 		return nil
 	}
-	highest := max(validate.Named("Blob").Max, maxPlaintext(r)+material.Overhead)
+	highest := maxCiphertext(r)
 	if s.isVaultText() {
 		return checkVaultText(s, highest)
 	}
@@ -481,6 +476,9 @@ func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
 	} else {
 		plaintext, m, err = decryptWithKey(r, from, s)
 		defer secret.Wipe(plaintext)
+	}
+	if err == nil {
+		err = checkReEncryptSize(r, len(plaintext))
 	}
 	if err != nil {
 		return nil, err

@@ -723,8 +723,7 @@ func TestRecipientIsRefused(t *testing.T) {
 	}
 }
 
-// A door may allow longer plaintexts than AWS KMS does. The resulting ciphertexts decrypt through that door, and
-// shorter ciphertexts decrypt through every door.
+// A door may allow longer plaintexts than AWS KMS does. The resulting ciphertexts decrypt under any limit.
 func TestLongPlaintexts(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key, other := p.CreateKey(p.Alice), p.CreateKey(p.Alice)
@@ -759,7 +758,7 @@ func TestLongPlaintexts(t *testing.T) {
 		if len(blob) != row.length+material.Overhead {
 			t.Errorf("a ciphertext of %d bytes", len(blob))
 		}
-		answer, err = do(row.limit, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob})
+		answer, err = do(0, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob})
 		servicetest.Want(t, "re-encrypt", err, "")
 		for _, blob := range [][]byte{blob, answer.(*kms.ReEncryptAnswer).CiphertextBlob} {
 			answer, err := do(row.limit, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: blob})
@@ -768,19 +767,20 @@ func TestLongPlaintexts(t *testing.T) {
 				t.Error("another plaintext")
 			}
 			_, err = do(0, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: blob})
-			code := kms.Code("")
-			if len(blob) > 6144 {
-				code = kms.CodeValidation
-			}
-			servicetest.Want(t, "decrypt through another door", err, code)
+			servicetest.Want(t, "decrypt under the default limit", err, "")
 		}
 	}
 	_, err := do(0, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: make([]byte, 6144)})
 	servicetest.Want(t, "6144 bytes", err, kms.CodeInvalidCiphertext)
-	_, err = do(0, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: make([]byte, 6145)})
+	call := servicetest.Call(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: make([]byte, 6145)})
+	call.Door = "awskms"
+	_, err = p.Second.Service.Do(t.Context(), call)
 	servicetest.Want(t, "6145 bytes", err, kms.CodeValidation)
-	_, err = do(most, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: make([]byte, most+material.Overhead+1)})
-	servicetest.Want(t, "longer than what the door makes", err, kms.CodeValidation)
+	_, err = do(most, kms.OpDecrypt,
+		&kms.DecryptRequest{CiphertextBlob: make([]byte, kms.MaxPlaintext+material.Overhead+1)})
+	servicetest.Want(t, "longer than any ciphertext", err, kms.CodeValidation)
+	_, err = do(kms.MaxPlaintext, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, most+1)})
+	servicetest.Want(t, "below level 6", err, kms.CodeValidation)
 }
 
 // A signature in raw format is valid in a JSON Web Token, and does not verify under any other format.

@@ -75,7 +75,7 @@ func TestCryptoDecisions(t *testing.T) {
 			kms.CodeInvalidCiphertext, ""},
 		{"short", kms.OpDecrypt, dec("", ciphertext[:20], context), kms.CodeInvalidCiphertext, ""},
 		{"empty", kms.OpDecrypt, dec("", nil, nil), kms.CodeValidation, "ciphertextBlob"},
-		{"too long", kms.OpDecrypt, dec("", make([]byte, 6145), nil), kms.CodeValidation, "6144"},
+		{"too long", kms.OpDecrypt, dec("", make([]byte, 1<<20), nil), kms.CodeValidation, "less than or equal"},
 		{"unknown version", kms.OpDecrypt, dec("", otherVersion, context), kms.CodeInvalidCiphertext, ""},
 		{"unknown key", kms.OpDecrypt, dec("", servicetest.FlipBit(ciphertext, 5), context), kms.CodeAccessDenied,
 			"The ciphertext refers to a customer master key that does not exist"},

@@ -47,8 +47,8 @@ func checkVaultText(s decryptInput, maxSize int) error {
 		size += material.Overhead - material.VaultOverhead
 	}
 	if size > maxSize {
-		return kms.Errorf(kms.CodeValidation, "The ciphertext holds more than %d bytes. To decrypt it, raise "+
-			"limits.max_plaintext_bytes on the nodes.", maxSize-material.Overhead)
+		return kms.Errorf(kms.CodeValidation, "The ciphertext holds more than %d bytes. Decrypt it through the "+
+			"Vault API.", maxSize-material.Overhead)
 	}
 	return nil
 }

@@ -117,7 +117,10 @@ func checkTransit(r *gate.Request, q *TransitRequest) error {
 	if q.KeyVersion != 0 {
 		r.NoteInt("keyVersion", q.KeyVersion)
 	}
-	return checkTransitSize(q.Plaintext, maxPlaintext(r))
+	if err := checkTransitSize(q.Plaintext, maxPlaintext(r)); err != nil {
+		return err
+	}
+	return checkPlaintextLevel(r, len(q.Plaintext))
 }
 
 // CheckSizes returns an error if the request exceeds a limit. A maxPlaintext of 0 means the default limit.
@@ -135,8 +138,8 @@ func (q *TransitRequest) CheckSizes(maxPlaintext int) error {
 
 func checkTransitSize(plaintext []byte, limit int) error {
 	if len(plaintext) > limit {
-		return kms.Errorf(kms.CodeValidation, "The plaintext is longer than %d bytes: encrypt it with a data key, "+
-			"or raise limits.max_plaintext_bytes.", limit)
+		return kms.Errorf(kms.CodeValidation, "The plaintext is longer than %d bytes: encrypt it with a data key. "+
+			"The setting limits.max_plaintext_bytes can allow up to %d.", limit, kms.MaxPlaintext)
 	}
 	return nil
 }
@@ -318,9 +321,7 @@ func transitRewrap(r *gate.Request, k *catalog.Key, q *TransitRequest) (TransitA
 		return TransitAnswer{}, err
 	}
 	defer secret.Wipe(plaintext)
-	// A ciphertext that Vault produced may hold more plaintext than Lockstep's limit. The other APIs would refuse to
-	// decrypt the re-encrypted result.
-	if err := checkTransitSize(plaintext, maxPlaintext(r)); err != nil {
+	if err := checkReEncryptSize(r, len(plaintext)); err != nil {
 		return TransitAnswer{}, err
 	}
 	return transitEncryptBytes(r, k, q, plaintext)

@@ -60,7 +60,7 @@ const maxRepeatedValue = 64
 type transitMessage[Q any] interface {
 	*Q
 	// parameters validates the item and returns its parameters.
-	parameters(maxPlaintext int) (itemParameters, error)
+	parameters(r *gate.Request) (itemParameters, error)
 }
 
 // itemParameters holds everything of an item that policies or audit records can see.
@@ -79,7 +79,7 @@ type policyInput struct {
 // contextNames lists the names that the encryption context of an item can have.
 var contextNames = [...]string{kms.VaultContext, kms.VaultAssociatedData}
 
-func (q *TransitRequest) parameters(maxPlaintext int) (itemParameters, error) {
+func (q *TransitRequest) parameters(r *gate.Request) (itemParameters, error) {
 	p, pairs := itemParameters{keyVersion: q.KeyVersion, numberOfBytes: q.NumberOfBytes}, 0
 	for i, name := range contextNames {
 		if p.context[i] = q.EncryptionContext[name]; p.context[i] != "" {
@@ -90,10 +90,13 @@ func (q *TransitRequest) parameters(maxPlaintext int) (itemParameters, error) {
 		return p, kms.Errorf(kms.CodeValidation,
 			"The encryption context has a pair that the Vault API does not support.")
 	}
-	return p, q.CheckSizes(maxPlaintext)
+	if err := q.CheckSizes(maxPlaintext(r)); err != nil {
+		return p, err
+	}
+	return p, checkPlaintextLevel(r, len(q.Plaintext))
 }
 
-func (q *TransitSignRequest) parameters(int) (itemParameters, error) {
+func (q *TransitSignRequest) parameters(*gate.Request) (itemParameters, error) {
 	p := itemParameters{policyInput: policyInput{hash: q.Hash, prehashed: q.Prehashed, pkcs1: q.PKCS1}}
 	p.context[0] = q.EncryptionContext[kms.VaultContext]
 	return p, material.CheckContext(q.EncryptionContext)
@@ -140,7 +143,7 @@ func serveTransitBatch[Q any, P transitMessage[Q]](r *gate.Request, o transitOpe
 		if err := r.StartItem(i, item.Request, slow); err != nil {
 			return nil, b.abort(answer, len(q.Items)-i, err)
 		}
-		parameters, err := P(item.Request).parameters(maxPlaintext(r))
+		parameters, err := P(item.Request).parameters(r)
 		if err = cmp.Or(item.Malformed, err); err != nil {
 			answer.Errors[i], slow = err, false
 			b.countInvalid(err)

@@ -19,6 +19,9 @@ const (
 	WaitPresent          // WaitPresent waits as WaitDefault does for a change that revokes permissions.
 )
 
+// AWSDoor is the Call.Door of the AWS KMS API, which keeps the limits of AWS.
+const AWSDoor = "awskms"
+
 // Call is one request as a door passes it to the gate. The gate keeps no reference to the Call after Do returns.
 type Call struct {
 	Operation *kms.Operation
@@ -48,6 +51,7 @@ type Call struct {
 	FallbackAlias string
 
 	MaxPlaintext       int    // Encrypt's size limit in bytes for this door; default 4096, as at AWS
+	DefaultPlaintext   int    // replaces that default from level 6
 	IdempotencyKey     string // "" if the call will not be retried
 	MinEpoch, MinIndex uint64 // oldest replicated state that may serve the call; 0 means any
 	AllowStale         bool   // lets a read use this node's state without checking with the leader
@@ -58,9 +62,12 @@ type Call struct {
 	// NoCreate keeps the call from creating anything on first use, such as a managed key. The call fails instead.
 	NoCreate bool
 
+	// Memory, if set, reserves memory for stored data, which can be far larger than the request that reads it.
+	Memory interface{ Reserve(bytes int) error }
+
 	// AuditBytes is set by Do to the size of the call's audit records.
 	AuditBytes int
-	// Authenticated is set by Do if Auth holds valid credentials.
+	// Authenticated is set by Do if the caller has presented valid credentials.
 	Authenticated bool
 }
 

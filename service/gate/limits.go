@@ -12,7 +12,8 @@ import (
 
 // Limits bounds what one account may store. A field that is zero has its default.
 type Limits struct {
-	MaxKeys        uint64 // number of keys, and likewise of secrets and of their versions
+	MaxKeys        uint64 // number of keys, and likewise of secrets
+	MaxVersions    uint64 // number of versions of all secrets; the default is MaxKeys, if that is set
 	MaxKeyBytes    int64  // bytes of keys, with their versions, policies, aliases and grants
 	MaxSecretBytes int64  // bytes of secrets
 	MaxSecretValue int    // bytes of one secret's value
@@ -24,9 +25,13 @@ type Limits struct {
 
 const (
 	// DefaultMaxKeys is the default of Limits.MaxKeys.
-	DefaultMaxKeys = 100_000
+	DefaultMaxKeys     = 100_000
+	defaultMaxVersions = 10 * DefaultMaxKeys
 	// DefaultMaxSecretBytes has room for the most secrets that an account may have by default, at 2 KiB each.
 	DefaultMaxSecretBytes = 256 << 20
+
+	// MaxPlaintextOfLevel5 is the highest plaintext limit that release 5 can have.
+	MaxPlaintextOfLevel5 = 64 << 10
 
 	// The default of Limits.MaxKeyBytes has room for as many keys as an account may have, of any spec, each with an
 	// alias and a short policy.
@@ -36,6 +41,7 @@ const (
 
 // WithDefaults returns the limits that apply.
 func (l Limits) WithDefaults() Limits {
+	l.MaxVersions = cmp.Or(l.MaxVersions, l.MaxKeys, defaultMaxVersions)
 	l.MaxKeys = cmp.Or(l.MaxKeys, DefaultMaxKeys)
 	if l.MaxKeyBytes == 0 {
 		l.MaxKeyBytes = max(minDefaultKeyBytes, int64(min(l.MaxKeys, 1<<40))*defaultBytesPerKey)
@@ -48,6 +54,9 @@ func (l Limits) WithDefaults() Limits {
 
 // Max returns the value of a limit on this node.
 func (l Limits) Max(of *limits.Limit) int64 {
+	if of == limits.SecretValues {
+		return int64(min(l.MaxVersions, math.MaxInt64))
+	}
 	switch of.Setting {
 	case limits.Keys.Setting:
 		return int64(min(l.MaxKeys, math.MaxInt64))

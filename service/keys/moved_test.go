@@ -92,7 +92,7 @@ func TestMovedCiphertextProvesItsContext(t *testing.T) {
 		"Condition":{"StringEquals":{"kms:EncryptionContext:vault:context":"Y3R4"}}}}`)
 	_, err := w.Do(tenant, kms.OpDecrypt, decrypting(vaultHello, kms.VaultContext, "Y3R4"))
 	servicetest.Want(t, "a context that Vault ignored", err, kms.CodeAccessDenied)
-	long := base64.StdEncoding.AppendEncode([]byte("vault:v3:"), make([]byte, 6100))
+	long := base64.StdEncoding.AppendEncode([]byte("vault:v3:"), make([]byte, kms.MaxPlaintext+29))
 	w.WantRefused(t, "too long once it is rewrapped", do, kms.OpReEncrypt,
 		&kms.ReEncryptRequest{KeyID: key, SourceKeyID: key, CiphertextBlob: long}, kms.CodeValidation)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -80,10 +81,21 @@ func setRotation(r *gate.Request, event string, to *kms.Rotation) (*gate.Change,
 	return c, nil
 }
 
+// onDemandRotations counts the on-demand rotations through all APIs. Versions that came from Vault do not count.
+func onDemandRotations(k *kms.Key) (n int) {
+	for _, m := range k.Materials {
+		if m.Rotation == kms.RotationOnDemand && m.Vault == nil {
+			n++
+		}
+	}
+	return max(n, int(k.OnDemand))
+}
+
 // rotationAnswer returns a key's rotation status. For a multi-Region key, the primary key's settings apply to all
 // regions.
 func rotationAnswer(r *gate.Request, k *kms.Key) *kms.KeyRotationStatusAnswer {
-	answer := &kms.KeyRotationStatusAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), OnDemandRotations: int(k.OnDemand)}
+	answer := &kms.KeyRotationStatusAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID),
+		OnDemandRotations: onDemandRotations(k)}
 	for _, m := range k.Materials {
 		if m.Waits() {
 			answer.WaitingVersion = int(m.Version)
@@ -127,7 +139,7 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if int(k.OnDemand) >= limits.Rotations.Max {
+	if r.Call.Door == gate.AWSDoor && int(k.OnDemand) >= limits.Rotations.Max {
 		return nil, limits.Rotations.Errorf("The on-demand rotations limit has been reached for the given keyId. "+
 			"No more on-demand rotations can be performed for this key: %s", k.ARN)
 	}
@@ -136,8 +148,17 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 
 // rotateNow completes a change that rotates k on demand.
 func rotateNow(r *gate.Request, c *gate.Change, k *catalog.Key) (*gate.Change, error) {
+	if onDemandRotations(&k.Key) >= limits.Rotations.Max {
+		if err := r.View.RequireLevel(level.TransitKeys); err != nil {
+			return nil, err
+		}
+		if err := r.CheckGrowth(); err != nil {
+			return nil, err
+		}
+	}
 	changed := k.Key
-	if int(k.OnDemand) < limits.Rotations.Max {
+	separate := r.View.Peek("an outdated level only counts one more rotation").Taken(level.RotationQuota)
+	if int(k.OnDemand) < limits.Rotations.Max && (r.Call.Door == gate.AWSDoor || !separate) {
 		changed.OnDemand = k.OnDemand + 1
 	}
 	related, err := keysInOtherRegions(r, k)

@@ -194,8 +194,8 @@ func TestDisabledKeysRotateWhenEnabled(t *testing.T) {
 	}
 }
 
-// TestRotationOnDemand checks that a key allows at most 25 on-demand rotations, and that they do not move the date of
-// the automatic rotation.
+// TestRotationOnDemand checks that level 1 allows at most 25 on-demand rotations, and that they do not move the date
+// of the automatic rotation.
 func TestRotationOnDemand(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -211,7 +211,7 @@ func TestRotationOnDemand(t *testing.T) {
 		}
 	}
 	_, err := w.Do(w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
-	servicetest.Want(t, "the 26th", err, kms.CodeLimitExceeded)
+	servicetest.Want(t, "the 26th", err, kms.CodeLevelNotTaken)
 	got := rotationStatus(t, w.World, key)
 	if got.OnDemandRotations != 25 || !got.NextRotationDate.Equal(due) {
 		t.Errorf("%+v, the date was %v", got, due)
@@ -409,5 +409,25 @@ func TestRotationOfRegionalKeys(t *testing.T) {
 	}
 	if all, _ := servicetest.CountAudited("RotateKey", key, w.Node); all != 1 {
 		t.Errorf("%d audit records", all)
+	}
+}
+
+func TestOnlyTheAWSAPIHasARotationQuota(t *testing.T) {
+	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.Alice)
+	for _, step := range []struct {
+		door  string
+		times int
+		want  kms.Code
+	}{{"rest", 30, ""}, {"awskms", 25, ""}, {"awskms", 1, kms.CodeLimitExceeded}, {"rest", 1, ""}} {
+		for range step.times {
+			call := servicetest.Call(w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
+			call.Door = step.door
+			_, err := w.Service.Do(t.Context(), call)
+			servicetest.Want(t, step.door, err, step.want)
+		}
+	}
+	if got := rotationStatus(t, w, key).OnDemandRotations; got != 56 {
+		t.Errorf("%d of 56 rotations are reported", got)
 	}
 }

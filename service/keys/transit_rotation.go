@@ -6,7 +6,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm/level"
-	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -57,11 +56,6 @@ func rotateTransit(r *gate.Request, _ *TransitRotateRequest) (*gate.Change, erro
 	k, c, err := beginKeyChange(r, "key.rotated")
 	if err == nil {
 		err = checkTransitRotatable(r, k, true)
-	}
-	if err == nil && int(k.OnDemand) >= limits.Rotations.Max {
-		if err = r.View.RequireLevel(level.TransitKeys); err == nil {
-			err = r.CheckGrowth()
-		}
 	}
 	if err != nil {
 		return nil, err

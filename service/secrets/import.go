@@ -165,9 +165,9 @@ func checkRoom(r *gate.Request, s *kms.Secret, size int64, values uint64) error 
 		return errAccountFull(r, destroyOthers)
 	}
 	stored := r.View.IDs().SecretValuesOf(s.Scope.Account)
-	if values > r.Limits().MaxKeys || !r.View.HasFewer(stored, r.Limits().MaxKeys-values+1) {
+	if values > r.Limits().MaxVersions || !r.View.HasFewer(stored, r.Limits().MaxVersions-values+1) {
 		return limits.SecretValues.Errorf("The account would have more than %d versions of secrets, "+
-			"which is the limit.", r.Limits().MaxKeys)
+			"which is the limit.", r.Limits().MaxVersions)
 	}
 	return nil
 }

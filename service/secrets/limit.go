@@ -1,9 +1,11 @@
 package secrets
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/internal/limits"
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/validate"
@@ -105,4 +107,32 @@ func metadataBytes(metadata map[string]string) (size int) {
 		size += len(name) + len(note)
 	}
 	return size
+}
+
+// versionWarnings warns the writer of a secret whose writes will soon be refused.
+func versionWarnings(s *kms.Secret, m *kms.Mount) []string {
+	for _, u := range limits.OfSecret(s) {
+		if u.Limit == limits.SecretVersions && u.Warns() && retention.Of(s.MaxVersions, m) == 0 {
+			return []string{fmt.Sprintf("The secret has %d versions, and writes fail once it has %d: %s.",
+				u.Used, u.Max, u.Limit.Remedy)}
+		}
+	}
+	return nil
+}
+
+// These are the bytes of memory that a request needs for each byte of a stored value.
+const (
+	readCost  = 8  // the record, the ciphertext, the value, and a response buffer that grows
+	ParseCost = 32 // for a patch, the console or AppendSubkeys, which list the value's members
+)
+
+// reserveMemory reserves memory for reading a stored value of the given size. Admission covers small values.
+func reserveMemory(r *gate.Request, size int) error {
+	if r.Call.Memory == nil || size <= kms.DefaultMaxSecretValue+recordOverhead {
+		return nil
+	}
+	if r.Op.Mutates || r.Call.Door == kms.ConsoleDoor {
+		return r.Call.Memory.Reserve(ParseCost * size)
+	}
+	return r.Call.Memory.Reserve(readCost * size)
 }

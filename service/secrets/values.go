@@ -202,7 +202,8 @@ func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, va
 		forgetDestroyed(s)
 	}
 	s.Versions = append(s.Versions, v)
-	c.Answer = &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata, Destroyed: destroyed}
+	c.Answer = &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata, Destroyed: destroyed,
+		Warnings: versionWarnings(s, m)}
 	return finishChange(r, c, s)
 }
 
@@ -241,7 +242,11 @@ func replayPut(r *gate.Request, rs *gate.Records) (any, error) {
 	}
 	for _, v := range slices.Backward(s.Versions) { // Any other versions that the request wrote are older.
 		if slices.Contains(rs.Refs, r.View.IDs().SecretValue(s.Scope, s.Name, v.Version)) {
-			return &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata}, nil
+			a := &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata}
+			if m, err := mountOf(r, s); err == nil { // The write succeeded, whatever became of the mount.
+				a.Warnings = versionWarnings(s, m)
+			}
+			return a, nil
 		}
 	}
 	return nil, kms.Errorf(kms.CodeNotFound,
@@ -312,7 +317,10 @@ func openValue(r *gate.Request, s *kms.Secret, v *kms.SecretVersion) ([]byte, er
 	if err := checkKeyUse(r, k, kms.OpDecrypt, "", context); err != nil {
 		return nil, err
 	}
-	ciphertext, err := r.View.SecretValue(s, v.Version)
+	ciphertext, err := r.View.SecretValueIf(s, v.Version, func(size int) error { return reserveMemory(r, size) })
+	if err == nil {
+		err = reserveMemory(r, len(ciphertext)) // It may have come from the cache.
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -109,7 +109,7 @@ func TestGaugesAndRemedies(t *testing.T) {
 				tt.limit.Max = 10
 				defer func() { tt.limit.Max = most }()
 			}
-			w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: settings})
+			w, _ := servicetest.NewestWorld(t, servicetest.Options{Limits: settings})
 			must := func(c call) { t.Helper(); w.Must(t, w.Alice, c.op, c.request) }
 			measure := func() limits.Use {
 				return Measure(Source{View: w.Catalog.View(), Limits: settings.WithDefaults(),
@@ -124,7 +124,9 @@ func TestGaugesAndRemedies(t *testing.T) {
 				}
 				next = tt.add(fmt.Sprint("n", i))
 				before := measure()
-				answer, err := do(next.op, next.request)
+				c := servicetest.Call(w.Alice, next.op, next.request)
+				c.Door = gate.AWSDoor // Only this API limits rotations.
+				result, err := w.Service.Do(t.Context(), c)
 				if (before.Ratio() == 1) != (err != nil) || i == 0 && before.Warns() || i > 250 {
 					t.Fatalf("at %d of %d: %v", before.Used, before.Max, err)
 				}
@@ -132,7 +134,7 @@ func TestGaugesAndRemedies(t *testing.T) {
 					servicetest.Want(t, "when full", err, kms.CodeLimitExceeded)
 					break
 				}
-				last = answer
+				last = result.Answer
 			}
 			w.Catalog.Seal()
 			w.Unseal()

@@ -174,7 +174,7 @@ func TestDryRunRefusesWhatARunWould(t *testing.T) {
 	bao.enable(t, "old", "kv")
 	bao.enable(t, "transit", "transit")
 	bao.do(t, "PUT", "transit/keys/index", object{"derived": true, "convergent_encryption": true})
-	for path, size := range map[string]int{"old/large": 40_000, "old/a": 30_000, "secret/data/b": 30_000} {
+	for path, size := range map[string]int{"old/large": 600_000, "old/a": 30_000, "secret/data/b": 30_000} {
 		bao.do(t, "PUT", path, entryOf(strings.Repeat("x", size)))
 	}
 	for _, flag := range []string{" --dry-run", ""} {

@@ -45,9 +45,8 @@ func addKeyUseFlags(cmd *cobra.Command, tokens *[]string, dry *bool) {
 }
 
 const (
-	maxMessageBytes   = 4096     // the most that a cluster signs or authenticates, and by default encrypts
-	maxPlaintextBytes = 64 << 10 // the highest value of the setting limits.max_plaintext_bytes
-	useFileEncrypt    = "'lockstep file encrypt' accepts input of any size"
+	maxMessageBytes = 4096 // the most that a cluster signs or authenticates, and by default encrypts
+	useFileEncrypt  = "'lockstep file encrypt' accepts input of any size"
 )
 
 func (a commands) encrypt() *cobra.Command {
@@ -71,9 +70,9 @@ For larger input, use 'lockstep file encrypt'.
 			} else if file != "" {
 				return cli.UsageErrorf("--in and --plaintext-text cannot be used together")
 			}
-			if len(r.Plaintext) > maxPlaintextBytes || errors.Is(err, cli.ErrInputTooLarge) {
+			if len(r.Plaintext) > kms.MaxPlaintext || errors.Is(err, cli.ErrInputTooLarge) {
 				return fmt.Errorf("the input is too large: this command encrypts up to %d bytes (at most %d if "+
-					"limits.max_plaintext_bytes is raised); %s", maxMessageBytes, maxPlaintextBytes, useFileEncrypt)
+					"limits.max_plaintext_bytes is raised); %s", maxMessageBytes, kms.MaxPlaintext, useFileEncrypt)
 			} else if err != nil {
 				return err
 			}

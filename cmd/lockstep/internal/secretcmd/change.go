@@ -23,7 +23,17 @@ func (a commands) writeCommand(cmd *cobra.Command, r *kms.PutSecretRequest, fill
 	write cli.Method[kms.PutSecretRequest, kms.PutSecretAnswer]) *cobra.Command {
 	cas := cmd.Flags().Int("cas", 0,
 		"write only if the newest `version` has this number (check-and-set); use 0 for a secret that has no versions")
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutSecret, write), r, func(args []string) error {
+	writeAndWarn := func(c *client.Client, ctx context.Context, r *kms.PutSecretRequest, o ...client.Option) (
+		*kms.PutSecretAnswer, error) {
+		answer, err := write(c, ctx, r, o...)
+		if answer != nil {
+			for _, warning := range answer.Warnings {
+				a.Remark("Warning: " + warning)
+			}
+		}
+		return answer, err
+	}
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutSecret, writeAndWarn), r, func(args []string) error {
 		if name, _, isField := strings.Cut(args[0], "="); isField && !strings.Contains(name, "/") {
 			// Sent as a name, the value would be written to the audit trail.
 			return cli.UsageErrorf("NAME is missing before the fields")
