@@ -279,7 +279,10 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 		if ranked {
 			c.ranking.noteFailure(n, err)
 		}
-		if behind := ranked && kms.CodeOf(err) == kms.CodeIndexNotReached; !behind && !mayRetry(err, t.retry) {
+		behind := ranked && kms.CodeOf(err) == kms.CodeIndexNotReached
+		// A node throttles a retry before it looks the write up, so that does not settle an earlier attempt.
+		unsettled := t.isChange && kms.CodeOf(err) == kms.CodeThrottled && slices.ContainsFunc(failed, mayHaveApplied)
+		if !behind && !unsettled && !mayRetry(err, t.retry) {
 			return err
 		}
 		// If an earlier attempt on this node may have applied the write, keep that attempt's error. The caller must

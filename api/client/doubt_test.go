@@ -30,3 +30,12 @@ func TestUnknownOutcomeOutlastsLaterRefusals(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownOutcomeOutlastsThrottling(t *testing.T) {
+	c := connect(t, client.Config{Addrs: []string{newNode(t, refuse(kms.CodeOutcomeUnknown)).URL,
+		newNode(t, refuse(kms.CodeThrottled)).URL}, Attempts: 2})
+	err := c.RemoveMember(t.Context(), &kms.RemoveMemberRequest{Name: "node-1"})
+	if kms.CodeOf(err) != kms.CodeOutcomeUnknown {
+		t.Error(err)
+	}
+}
