@@ -68,6 +68,8 @@ func TestOrderOfEviction(t *testing.T) {
 		"a:new a:new b:idle* c:new",
 		"b:idle a:new* a:new a:new a:new",
 		"a:busy a:new* a:new",
+		"b:idle* c:idle d:idle a:new a:new a:new a:new",
+		"b:idle* c:idle a:busy a:busy a:busy a:busy a:busy d:new",
 		"a:busy a:busy a:busy b:idle* c:new",
 		"a:busy* a:busy b:new",
 		"a:busy a:busy a:new*",

@@ -43,6 +43,7 @@ type queue struct {
 type queues struct {
 	bySource map[netip.Prefix]*[states]queue
 	longest  [states]ranking
+	total    [states]int
 }
 
 // victim returns the entry to evict for a new connection from a source, or nil if that connection is to be refused.
@@ -51,15 +52,14 @@ func (q *queues) victim(newcomer netip.Prefix) *entry {
 	if r := q.longest[anonymous]; len(r) > 0 {
 		return oldest(&r[0].List)
 	}
-	// Each step in harm halves the weight. So a request is interrupted only at a source that holds far more than any
-	// source with an idle connection.
+	// The least harmful state goes first, unless one source has taken most of the pool in a more harmful one.
 	var heaviest *[states]queue
-	most := 0
+	threshold := 0
 	for s := idle; s <= busy; s++ {
-		if r := q.longest[s]; len(r) > 0 && r[0].Len()<<(busy-s) > most {
-			most = r[0].Len() << (busy - s)
+		if r := q.longest[s]; len(r) > 0 && r[0].Len() > threshold {
 			heaviest = q.bySource[oldest(&r[0].List).from]
 		}
+		threshold = 2 * (threshold + q.total[s])
 	}
 	for s := idle; s < busy; s++ {
 		if heaviest[s].Len() > 0 {
@@ -92,11 +92,13 @@ func (q *queues) move(e *entry, to state) {
 	}
 	if e.state != unlisted {
 		q.longest[e.state].remove(&source[e.state], e)
+		q.total[e.state]--
 	}
 	e.state = to
 	e.since = time.Now()
 	if to != unlisted {
 		q.longest[to].add(&source[to], e)
+		q.total[to]++
 	} else if q.heldBy(e.from) == 0 {
 		delete(q.bySource, e.from)
 	}
