@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -67,9 +68,26 @@ func (a *Admission) readBody(w http.ResponseWriter) error {
 	_ = http.NewResponseController(w).SetReadDeadline(a.began.Add(d.bodyTimeout))
 	if err := a.fill(); err != nil {
 		a.releaseBody()
+		if err == errLargeBusy || err == errShortOfMemory {
+			a.discardBody(w)
+		}
 		return d.bodyError(w, err)
 	}
 	return nil
+}
+
+// discardBody reads the rest of a throttled body for up to Config.QueueTime. A client that is still sending when the
+// connection closes sees a reset instead of the refusal.
+func (a *Admission) discardBody(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(a.door.largeBodies.patience))
+	buffer := make([]byte, initialBufferSize) // io.Discard would leave plaintext in its pool.
+	defer clear(buffer)
+	rest := io.LimitReader(a.request.Body, a.door.bodyLimit)
+	for {
+		if _, err := rest.Read(buffer); err != nil {
+			return
+		}
+	}
 }
 
 var (

@@ -57,6 +57,7 @@ func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
 		case g.slots <- struct{}{}:
 			return g
 		case <-time.After(g.patience):
+		case <-q.Context().Done():
 		}
 	}
 	g.refusedCount.Add(1)

@@ -42,3 +42,13 @@ func TestBurstWaitsForASlot(t *testing.T) {
 		})
 	}
 }
+
+func TestThrottledBodyIsRead(t *testing.T) {
+	d := New(Config{LargeBodies: 1})
+	d.largeBodies.Acquire()
+	body := strings.NewReader(strings.Repeat(" ", 8*maxSmallBody))
+	err := d.Admit(httptest.NewRecorder(), httptest.NewRequest("POST", "/", body)).Refusal()
+	if kms.CodeOf(err) != kms.CodeThrottled || body.Len() > 0 {
+		t.Errorf("%d bytes are unread after: %v", body.Len(), err)
+	}
+}
