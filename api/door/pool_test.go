@@ -67,6 +67,7 @@ func TestOneAddressCannotLockOutAnother(t *testing.T) {
 					for range 50 {
 						send("10.0.0.2", flood)
 					}
+					<-time.After(connlimit.Grace * 3 / 4) // The node has accepted them all by then.
 				}
 				waiting := send("10.0.0.3", longRequest)
 				fill()

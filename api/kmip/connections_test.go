@@ -35,7 +35,7 @@ func TestConnectionsWithoutAValidCertificateMakeRoom(t *testing.T) {
 		<-time.After(connlimit.Grace)
 		for range 2 * maxConnections {
 			n.connect(quiet.cert)
-			synctest.Wait()
+			<-time.After(20 * time.Millisecond)
 		}
 		for _, evicted := range []*client{revoked, unknown, silent} {
 			check(t, evicted.SetDeadline(time.Now().Add(time.Second)))

@@ -12,6 +12,8 @@ import (
 const (
 	// Grace is how long an unauthenticated connection has to send a request, before it is evicted first.
 	Grace = 2 * time.Second
+	// burstTime is how long new connections wait for active ones to finish, once the pool has no idle one to evict.
+	burstTime = time.Second
 	// recheckInterval keeps a flood from having every pinned connection checked for each new one.
 	recheckInterval = time.Second
 )
@@ -29,13 +31,14 @@ type Pool struct {
 	limit  func() int
 	onFull func(closed net.Addr)
 
-	mu               sync.Mutex // guards the remaining fields
-	open             map[net.Conn]*entry
-	pinned           map[*entry]func() bool
-	queues           queues
-	arrivals         list.List // the entries in the state arriving, oldest first
-	rechecked        time.Time
-	evicted, refused uint64
+	mu                    sync.Mutex // guards the remaining fields
+	open                  map[net.Conn]*entry
+	pinned                map[*entry]func() bool
+	queues                queues
+	arrivals              list.List // the entries in the state arriving, oldest first
+	rechecked             time.Time
+	burstBegan, burstSeen time.Time
+	evicted, refused      uint64
 }
 
 // NewPool returns an empty Pool. It calls limit for each new connection, and onFull for each that Add closes.
@@ -59,12 +62,15 @@ func socket(conn net.Conn) net.Conn {
 func (p *Pool) capacity() int { return max(p.limit(), 2*len(p.pinned), 1) }
 
 // Add counts a new connection, and evicts another if the Pool is full. If none may be evicted, Add closes the new
-// connection and returns false.
+// connection and returns false. It may block for up to a second.
 func (p *Pool) Add(conn net.Conn) bool {
 	if s := p.Stats(); s.Open >= s.Limit {
 		p.recheckPinned()
 	}
 	e := &entry{conn: socket(conn), from: Source(conn.RemoteAddr().String())}
+	for p.shouldWait(e.from) {
+		time.Sleep(time.Millisecond)
+	}
 	evicted, added := p.add(e)
 	if !added {
 		evicted = append(evicted, e)
@@ -76,12 +82,30 @@ func (p *Pool) Add(conn net.Conn) bool {
 	return added
 }
 
-func (p *Pool) add(e *entry) (evicted []*entry, added bool) {
+// shouldWait reports whether making room now would fail a request, during the first second of a burst. Waiting delays
+// every address in the kernel's queue, so a flood that goes on gets no more of it.
+func (p *Pool) shouldWait(from netip.Prefix) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.arrivals.Len() > 0 && time.Since(oldest(&p.arrivals).since) >= Grace {
 		p.move(oldest(&p.arrivals), anonymous)
 	}
+	if len(p.open) < p.capacity() {
+		return false
+	}
+	if victim := p.queues.victim(from); victim != nil && victim.state <= idle {
+		return false
+	}
+	if time.Since(p.burstSeen) > burstTime {
+		p.burstBegan = time.Now()
+	}
+	p.burstSeen = time.Now()
+	return time.Since(p.burstBegan) < burstTime
+}
+
+func (p *Pool) add(e *entry) (evicted []*entry, added bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for capacity := p.capacity(); len(p.open) >= capacity; {
 		victim := p.queues.victim(e.from)
 		if victim == nil {

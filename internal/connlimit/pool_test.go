@@ -119,7 +119,30 @@ func TestHalfCanBePinned(t *testing.T) {
 	})
 }
 
-func TestPoolKeepsCount(t *testing.T) {
+func TestBurstWaitsButFloodDoesNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := poolOf(new(10))
+		for range 50 {
+			c := open(p, "a:new")
+			time.AfterFunc(100*time.Millisecond, func() { p.Remove(c) })
+		}
+		if s := p.Stats(); s.Evicted+s.Refused > 0 {
+			t.Errorf("a burst of short requests: %+v", s)
+		}
+		<-time.After(time.Minute)
+		began := time.Now()
+		for range 5000 { // Each takes a millisecond.
+			open(p, "a:new")
+		}
+		if delay := time.Since(began) - 5*time.Second; delay != burstTime {
+			t.Errorf("a flood delayed new connections by %v", delay)
+		}
+	})
+}
+
+func TestPoolKeepsCount(t *testing.T) { synctest.Test(t, keepsCount) }
+
+func keepsCount(t *testing.T) {
 	p := poolOf(new(20))
 	random := rand.New(rand.NewPCG(1, 2))
 	steps := []func(net.Conn){p.Receiving, p.Serving, p.Idle, p.Authenticated, func(c net.Conn) { p.Pin(c, always) },
