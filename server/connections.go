@@ -9,6 +9,8 @@ import (
 const (
 	// reservedFiles is kept for peers, storage, audit files, backups and outbound calls.
 	reservedFiles = 1024
+	// minReservedFiles is kept even from a configured limit, because a node without files cannot write its logs.
+	minReservedFiles = 128
 	// memoryPerConnection covers the buffers and the goroutine of a TLS connection.
 	memoryPerConnection = 64 << 10
 )
@@ -20,15 +22,17 @@ func (s *Server) connectionLimit(configured int) func() int {
 	if configured == 0 {
 		return func() int { return automaticConnections(files, memory.Available()) }
 	}
-	if configured > filesForClients(files) {
-		s.log.Warn("limits.max_connections leaves too few files for storage and the audit log; lower it, or raise "+
-			"the open-file limit", "open_file_limit", files, "safe_maximum", filesForClients(files))
+	most := filesForClients(files, minReservedFiles)
+	if configured > most {
+		s.log.Warn("limits.max_connections is capped by the open-file limit; raise that to allow more",
+			"open_file_limit", files, "max_connections", most)
 	}
-	return func() int { return configured }
+	return func() int { return min(configured, most) }
 }
 
-func filesForClients(files int) int { return files - min(reservedFiles, files/2) }
+func filesForClients(files, reserve int) int { return files - min(reserve, files/2) }
 
 func automaticConnections(files int, memory int64) int {
-	return min(filesForClients(files), int(min(memory/4/memoryPerConnection, door.DefaultMaxConnections)))
+	byMemory := min(memory/4/memoryPerConnection, door.DefaultMaxConnections)
+	return min(filesForClients(files, reservedFiles), int(byMemory))
 }

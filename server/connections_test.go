@@ -1,6 +1,11 @@
 package server
 
-import "testing"
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/platform"
+)
 
 func TestAutomaticConnections(t *testing.T) {
 	for _, c := range []struct {
@@ -11,5 +16,13 @@ func TestAutomaticConnections(t *testing.T) {
 		if got := automaticConnections(c.files, c.memory); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
+	}
+}
+
+func TestConfiguredConnectionsLeaveFiles(t *testing.T) {
+	s := &Server{log: slog.New(slog.DiscardHandler)}
+	files := platform.OpenFileLimit()
+	if low, high := s.connectionLimit(7)(), s.connectionLimit(files)(); low != 7 || high != files-minReservedFiles {
+		t.Errorf("with %d files, the limits are %d and %d", files, low, high)
 	}
 }

@@ -22,7 +22,7 @@ func ForSite(advice, site string) string {
 // health response is also used as a check name. A test verifies that every command in the advice exists.
 var Advice = map[string]string{
 	connectionsFull: "check that clients reuse their connections; the node's log names an address. For more " +
-		"connections, raise limits.max_connections if it is set, or else the node's open-file and memory limits",
+		"connections, raise the node's open-file and memory limits, and limits.max_connections if it is set",
 	OpenTrust: "restrict it with 'lockstep role trust {} FILE', then run 'lockstep role revoke-sessions {}'",
 
 	"unreachable": "check that the node is running, and read its log. If its machine is permanently lost, run " +
