@@ -145,4 +145,7 @@ func (r *Request) CheckSealing() error { return r.pin.Sealing() }
 
 // SetWebIdentity makes a web identity the caller, after the operation has verified its token. The audit record then
 // belongs to the principal's account.
-func (r *Request) SetWebIdentity(p *auth.Principal) { r.Principal, r.Scope.Account = p, p.Account }
+func (r *Request) SetWebIdentity(p *auth.Principal) {
+	r.Principal, r.Scope.Account = p, p.Account
+	r.Call.Authenticated = true
+}
