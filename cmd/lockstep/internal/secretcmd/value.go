@@ -71,7 +71,16 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 		}
 		fields[name] = value
 	}
-	return json.Marshal(fields)
+	return encodeFields(fields)
+}
+
+// encodeFields does not escape <, > and &, which would multiply the size of an XML document.
+func encodeFields(fields map[string]string) ([]byte, error) {
+	var value bytes.Buffer
+	e := json.NewEncoder(&value)
+	e.SetEscapeHTML(false)
+	err := e.Encode(fields)
+	return bytes.TrimSuffix(value.Bytes(), []byte("\n")), err
 }
 
 // fieldValue returns the text that a VALUE stands for: that of a file, that of standard input, or itself.
@@ -138,7 +147,7 @@ func (a commands) valueOfEnvFile(files, args []string) (kms.Sensitive, error) {
 	if len(found) == 0 { // Most likely, the program that was to write the file has failed.
 		return nil, errors.New("--env-file has no NAME=VALUE lines; nothing was written")
 	}
-	value, err := json.Marshal(found)
+	value, err := encodeFields(found)
 	if _, unusable := envfile.Variables(value); unusable != nil {
 		a.Remark("Warning: 'lockstep run' will refuse this secret: " + unusable.Error())
 	}
