@@ -137,6 +137,10 @@ func (q *TransitRequest) CheckSizes(maxPlaintext int) error {
 }
 
 func checkTransitSize(plaintext []byte, limit int) error {
+	if len(plaintext) > kms.MaxPlaintext {
+		return kms.Errorf(kms.CodeValidation, "The plaintext is longer than %d bytes: encrypt it with a data key.",
+			limit)
+	}
 	if len(plaintext) > limit {
 		return kms.Errorf(kms.CodeValidation, "The plaintext is longer than %d bytes: encrypt it with a data key. "+
 			"The setting limits.max_plaintext_bytes can allow up to %d.", limit, kms.MaxPlaintext)
