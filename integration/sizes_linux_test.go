@@ -25,7 +25,7 @@ func TestLargestRequestsFitInto256MiB(t *testing.T) {
 		Config: func(_ int, cfg *config.Node) { cfg.VaultListen = freeport.Addr(t) }})
 	node, transport := c.Nodes[0], &http.Transport{MaxIdleConnsPerHost: 1000}
 	defer transport.CloseIdleConnections()
-	// do returns the status, or 0 if the node closed the connection, as it does when it refuses to read a body.
+	// do returns the status, or 0 if the node closed the connection, as it does if a throttled body is slow.
 	do := func(route, body string, response io.Writer) int {
 		method, path, _ := strings.Cut(route, " ")
 		q, _ := http.NewRequestWithContext(background(t), method, node.APIAddr+path, strings.NewReader(body))
@@ -81,6 +81,9 @@ func TestLargestRequestsFitInto256MiB(t *testing.T) {
 		clients.Wait()
 		peak := peakMemory(t, node)
 		t.Logf("%s: statuses %v, peak %d MiB", load.route, statuses, peak>>20)
+		if load.body == "" && statuses[0] > 0 {
+			t.Error("a read got no response")
+		}
 		if peak > 256<<20 || statuses[200] == 0 || statuses[200]+statuses[429]+statuses[0] != load.clients {
 			t.Fatal("the node used too much memory, served no request, or failed one")
 		}
