@@ -219,4 +219,20 @@ func checkThroughBalancer(t *testing.T, c *testcluster.Cluster, url string) {
 	if _, err := cl.DisableKey(background(t), &kms.KeyRequest{KeyID: key}, client.WaitAll(0)); err != nil {
 		t.Errorf("wait=all: %v", err)
 	}
+
+	// By default, nginx would refuse all requests for 10 s once every node has returned a 503.
+	for _, n := range c.Nodes {
+		_, err := n.Client().Seal(background(t), &kms.SealRequest{})
+		if err != nil && kms.CodeOf(err) != kms.CodeSealed {
+			t.Fatal(err)
+		}
+	}
+	if signed() == nil {
+		t.Fatal("a sealed cluster served a request")
+	}
+	c.Unseal()
+	c.Eventually(4*time.Second, "a request after unsealing", func(ctx context.Context) error {
+		_, err := cl.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: key})
+		return err
+	})
 }
