@@ -108,7 +108,11 @@ func (m *Manual) Await(what string, condition func() error) {
 func (m *Manual) Leader() (leader int) {
 	m.tb.Helper()
 	m.Await("a node leads", func() error {
-		if leader = slices.Index(m.c.Nodes, m.Run(`lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`)); leader < 0 {
+		out, err := m.c.Shell(m.tb, `lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`)
+		if err != nil {
+			return err
+		}
+		if leader = slices.Index(m.c.Nodes, strings.TrimSpace(out)); leader < 0 {
 			return errors.New("none does")
 		}
 		return nil

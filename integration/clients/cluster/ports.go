@@ -24,8 +24,8 @@ var ports struct {
 
 // basePort returns a port p such that the nine ports that 'lockstep dev' needs are free: p to p+2, p+100 to p+102 and
 // p+200 to p+202. To keep other test processes from choosing the same ports, it binds the UDP ports with the same
-// numbers, and holds them until this process ends.
-func basePort() (int, error) {
+// numbers, and holds them until this process ends. It also reserves the ports at any further offsets from p.
+func basePort(offsets ...int) (int, error) {
 	ports.Lock()
 	defer ports.Unlock()
 	for range (lastPort - firstPort) / 3 {
@@ -34,7 +34,11 @@ func basePort() (int, error) {
 		}
 		base := ports.next
 		ports.next += 3
-		if held, ok := reserve(base, base+1, base+2, base+100, base+101, base+102, base+200, base+201, base+202); ok {
+		numbers := append([]int{0, 1, 2, 100, 101, 102, 200, 201, 202}, offsets...)
+		for i := range numbers {
+			numbers[i] += base
+		}
+		if held, ok := reserve(numbers...); ok {
 			ports.held = append(ports.held, held...)
 			return base, nil
 		}
