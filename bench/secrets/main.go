@@ -30,6 +30,7 @@ import (
 // options are the command's flags.
 type options struct {
 	writes, secrets, size int
+	versions              int
 	program               string
 	basePort              int
 }
@@ -43,6 +44,7 @@ func main() {
 	var o options
 	flag.IntVar(&o.writes, "writes", 2000, "writes that are timed for each number of clients; 0: none")
 	flag.IntVar(&o.secrets, "secrets", 10_000, "secrets that are stored to measure memory; 0: none")
+	flag.IntVar(&o.versions, "versions", 1, "versions of each stored secret")
 	flag.IntVar(&o.size, "size", 32<<10, "bytes of each stored secret")
 	flag.StringVar(&o.program, "program", "", "absolute path of the lockstep binary; default: built from the source")
 	flag.IntVar(&o.basePort, "base-port", 28900, "API port of the cluster's first node")
@@ -159,11 +161,16 @@ func measureMemory(_ context.Context, c *cluster, o options) (err error) {
 		}
 	}
 	r, err := c.write(o.secrets, o.size, 16, "")
+	for version := 1; err == nil && version < o.versions; version++ {
+		c.loads-- // The next load uses the same names.
+		r, err = c.write(o.secrets, o.size, 16, "")
+	}
 	if err != nil {
 		return err
 	}
-	stored := float64(o.secrets) * float64(o.size)
-	fmt.Printf("\n%d secrets of %d bytes: %.0f MiB, %.0f µs of CPU each\n", o.secrets, o.size, stored/(1<<20), r.CPU)
+	stored := float64(o.secrets*o.versions) * float64(o.size)
+	fmt.Printf("\n%d versions of %d bytes: %.0f MiB, %.0f µs of CPU each\n", o.secrets*o.versions, o.size,
+		stored/(1<<20), r.CPU)
 	for i, node := range c.Nodes {
 		after, err := lab.MemoryOf(node.PID)
 		if err != nil {
