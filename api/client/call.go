@@ -244,7 +244,7 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 	c.routing.charge(-1, maxDebt)
 	for i := 0; i < attempts; i++ {
 		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
-			return c.combineErrors(failed)
+			return c.combineErrors(failed, t.isChange)
 		}
 		at := i % len(order)
 		if t.anyNode() {
@@ -295,13 +295,20 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 			break
 		}
 	}
-	return c.combineErrors(failed)
+	return c.combineErrors(failed, t.isChange)
 }
 
+var errMaybeApplied error = kms.Errorf(kms.CodeOutcomeUnknown, "The change may have been applied.")
+
 // combineErrors returns the error to report after all attempts have failed.
-func (c *Client) combineErrors(failed []error) error {
+func (c *Client) combineErrors(failed []error, isChange bool) error {
 	var u Unanswered
+	isResponse := func(err error) bool { return errors.As(err, new(*Error)) }
 	for i, err := range failed {
+		// Otherwise the code of another node's refusal would say that nothing was changed.
+		if isChange && !isResponse(err) && mayHaveApplied(err) && slices.ContainsFunc(failed, isResponse) {
+			err = fmt.Errorf("%w: %w", err, errMaybeApplied)
+		}
 		if err != nil {
 			u.Nodes = append(u.Nodes, NodeError{Addr: c.nodes[i].baseURL, Err: err})
 		}

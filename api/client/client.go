@@ -13,8 +13,8 @@
 //
 // If a read or a cryptographic operation has no response after 300 ms, or sooner under a short deadline, the client
 // also sends it to the next node and uses the first result. If all nodes are slow, about one call in ten does so. A
-// write moves on early only while it has no connection. Later calls avoid a node that gave no response, until a health
-// check in the background finds it serving.
+// write moves on early only while it has no connection, or if its node also ignores a health check. Later calls avoid a
+// node that gave no response, until a health check in the background finds it serving.
 //
 // With [Config.Site], operations go to the nodes of that site while one of them serves, and otherwise to other sites.
 //
@@ -154,6 +154,8 @@ func (u *Unanswered) Unwrap() []error {
 	var answered, silent []error
 	for _, n := range u.Nodes {
 		switch {
+		case errors.Is(n.Err, errMaybeApplied):
+			answered = append([]error{n.Err}, answered...)
 		case !errors.As(n.Err, new(*Error)):
 			silent = append(silent, n.Err)
 		case mayHaveApplied(n.Err):

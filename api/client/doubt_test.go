@@ -39,3 +39,14 @@ func TestUnknownOutcomeOutlastsThrottling(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLostResponseOutlastsLaterRefusals(t *testing.T) {
+	withHanging(t, client.Config{}, func(t *testing.T, h *hanging) {
+		h.faults.Store("a", "header")
+		h.faults.Store("b", kms.CodeNoQuorum)
+		h.faults.Store("c", kms.CodeNoQuorum)
+		if _, err := h.CreateKey(t.Context(), &kms.CreateKeyRequest{}); kms.CodeOf(err) != kms.CodeOutcomeUnknown {
+			t.Error(err)
+		}
+	})
+}

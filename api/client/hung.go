@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -107,6 +108,14 @@ func (c *Client) serves(ctx context.Context, n *node) bool {
 	defer cancel()
 	h, err := c.healthOf(ctx, n)
 	return err == nil && h.CanServeCrypto && c.seen.check(n) == nil
+}
+
+// isSilent reports whether a health check of n gets no response within the limit.
+func (c *Client) isSilent(ctx context.Context, n *node, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	_, err := c.healthOf(ctx, n)
+	return isTimeout(err)
 }
 
 // timeLeft returns how long an attempt may take.
@@ -215,17 +224,31 @@ func isConclusive(err error) bool {
 }
 
 // askConnected is askHedged for a request that must not run at two nodes at once. It leaves n only if another node has
-// reported its health before a connection to n is made.
+// reported its health, and either no connection to n is made yet, or n ignores a health check too. The second case is
+// an ordinary time-out, after which a write is repeated with its idempotency key.
 func (c *Client) askConnected(ctx context.Context, t target, o *options, n *node, others []*node, failed []error,
 	ask askFunc) (_ *node, err error) {
 	var dialed, connected atomic.Bool // A custom transport may report neither.
 	trace := &httptrace.ClientTrace{GetConn: func(string) { dialed.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	unsent := func() bool { return dialed.Load() && !connected.Load() }
-	winner := c.hedge(ctx, n, others, unsent,
+	repeatable := func() bool { return t.isChange && !o.noTimeout && connected.Load() }
+	patience := min(probeTimeout, c.timeLeft(ctx)/3)
+	winner := c.hedge(ctx, n, others, func() bool { return repeatable() || unsent() },
 		func(ctx context.Context) { err = c.askIfNewest(httptrace.WithClientTrace(ctx, trace), t, o, n, ask) },
-		func(ctx context.Context, m *node) bool { return c.serves(ctx, m) && unsent() })
-	if winner == nil || !unsent() {
+		func(ctx context.Context, m *node) bool {
+			if repeatable() {
+				return c.isSilent(ctx, n, patience) && c.serves(ctx, m)
+			}
+			return c.serves(ctx, m) && unsent()
+		})
+	if winner == nil {
+		return n, err
+	}
+	if !unsent() {
+		if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+			err = fmt.Errorf("%s has stopped responding: %w", n.baseURL, context.DeadlineExceeded)
+		}
 		return n, err
 	}
 	if failed[n.index] == nil {

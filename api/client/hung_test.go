@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -24,6 +25,7 @@ type hanging struct {
 	*client.Client
 	// faults holds, by node, the step at which it hangs, how long its operations take, or the code of its refusal.
 	faults     sync.Map
+	keys       sync.Map     // the idempotency key that each node got last
 	operations atomic.Int32 // requests other than for health that reached a node
 }
 
@@ -54,6 +56,7 @@ func (h *hanging) RoundTrip(q *http.Request) (*http.Response, error) {
 	var takes time.Duration
 	if q.URL.Path != "/v1/sys/health" && fault != "connect" {
 		h.operations.Add(1)
+		h.keys.Store(name, strings.Join(q.Header[strings.ToLower(wire.HeaderIdempotencyKey)], ""))
 		takes, _ = fault.(time.Duration)
 	}
 	if fault == "connect" || fault == "header" {
@@ -120,8 +123,8 @@ func TestHungNodeIsLeftAndUsedAgain(t *testing.T) {
 	}
 }
 
-func TestSentWriteIsNotHedgedButItsNodeIsLeft(t *testing.T) {
-	for _, cancelAfter := range []time.Duration{time.Millisecond, time.Second, time.Hour} {
+func TestCanceledWriteLeavesItsNode(t *testing.T) {
+	for _, cancelAfter := range []time.Duration{time.Millisecond, time.Second / 2} {
 		withHanging(t, client.Config{}, func(t *testing.T, h *hanging) {
 			h.faults.Store("a", "header")
 			for _, fails := range []bool{true, false} {
@@ -131,6 +134,22 @@ func TestSentWriteIsNotHedgedButItsNodeIsLeft(t *testing.T) {
 				if (err != nil) != fails || !errors.Is(err, ctx.Err()) || h.operations.Swap(0) != 1 {
 					t.Errorf("canceled after %v: %v", cancelAfter, err)
 				}
+			}
+		})
+	}
+}
+
+func TestSentWriteMovesOnlyFromAHungNode(t *testing.T) {
+	for fault, moves := range map[any]bool{"header": true, 1900 * time.Millisecond: false} {
+		withHanging(t, client.Config{}, func(t *testing.T, h *hanging) {
+			h.faults.Store("a", fault)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			_, err := h.CreateKey(ctx, &kms.CreateKeyRequest{})
+			first, _ := h.keys.Load("a")
+			second, moved := h.keys.Load("b")
+			if err != nil || first == "" || moved != moves || (first == second) != moves {
+				t.Errorf("%v: idempotency keys %v and %v: %v", fault, first, second, err)
 			}
 		})
 	}
