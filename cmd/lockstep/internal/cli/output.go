@@ -193,7 +193,7 @@ func JoinWords[T ~string](list []T) string {
 }
 
 // maxInputBytes limits the bytes that a command reads from a file or standard input. The largest expected input is a
-// ciphertext of 6144 bytes in base64.
+// ciphertext of 512 KiB in base64.
 const maxInputBytes = 1 << 20
 
 // ErrInputTooLarge is the error of ReadInput for more than it reads. A command with a lower limit of its own names that
