@@ -134,19 +134,20 @@ func TestDoctorNamesTheFullestHolder(t *testing.T) {
 	}
 	tenant := c.NewClient(a.AccessKeyID, string(a.SecretAccessKey), c.Nodes[0])
 	for i, owner := range []*client.Client{tenant, c.Client()} {
-		key := createKey(t, owner, "")
-		for range 23 + i {
-			if _, err := owner.RotateKeyOnDemand(t.Context(), &kms.KeyRequest{KeyID: key}); err != nil {
+		const name = "kv/fullest"
+		for range 225 + i {
+			put := &kms.PutSecretRequest{Name: name, Value: []byte(`{"a":"b"}`)}
+			if _, err := owner.PutSecret(t.Context(), put, client.WaitNone()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		out, _ := command(t.Context(), t, c, "doctor")
-		if !strings.Contains(out, "of at most 25 on-demand") || strings.Contains(out, key) == (owner == tenant) ||
+		if !strings.Contains(out, "of at most 250") || strings.Contains(out, name) == (owner == tenant) ||
 			!strings.Contains(out, "in other accounts") {
 			t.Error(out)
 		}
-		if regexp.MustCompile("limit_used_ratio.*" + key).Match(metricsOf(t, c.Nodes[0])) {
-			t.Error("the gauge names the key")
+		if regexp.MustCompile("limit_used_ratio.*" + name).Match(metricsOf(t, c.Nodes[0])) {
+			t.Error("the gauge names the secret")
 		}
 	}
 }
