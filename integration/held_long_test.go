@@ -4,10 +4,12 @@ package integration
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
@@ -90,7 +92,7 @@ func TestUpgradeAfterFailover(t *testing.T) {
 	b.Unseal()
 	b.WaitServing()
 	o.takeLevel()
-	o.wantText(true, "operator level", "release 4 and earlier are refused")
+	o.wantText(true, "operator level", fmt.Sprintf("release %d and earlier are refused", level.Newest-1))
 
 	a.Start()
 	o.awaitReason("quarantined", a)
