@@ -87,7 +87,7 @@ func followSitesPage(t *testing.T, mergeDirectory bool) {
 		_, err := a[0].Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		return err
 	})
-	run(pageBlock(t, sitesPage, "## Planned switchover")[0], back[2])
+	run(pageBlock(t, sitesPage, "## Planned switchover")[0], back[1])
 	stop()
 
 	takeOver := pageBlock(t, sitesPage, "## Failover")
@@ -148,7 +148,7 @@ func followSitesPage(t *testing.T, mergeDirectory bool) {
 		run(strings.Replace(byHand, "/kept/a1", kept, 1) + " --yes")
 		a[0].Start()
 	}
-	run(back[0]+" --yes", back[1], back[2], "lockstep key enable "+key+" --wait all --timeout 20s")
+	run(back[0]+" --yes", back[1], "lockstep key enable "+key+" --wait all --timeout 20s")
 	for _, n := range c.Nodes {
 		_, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: lost.CiphertextBlob})
 		check(t, err)

@@ -59,7 +59,7 @@ func (n *node) leftBehindWarning() string {
 		return ""
 	}
 	return "nodes that a failover or recovery left behind are not merged or have not rejoined: run '" +
-		sitename.Rejoin(site) + "'"
+		sitename.Rejoin(site) + " --unseal'"
 }
 
 // peersWarning returns a warning if this node could not join again after a failover, and otherwise "".

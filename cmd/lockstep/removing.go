@@ -125,7 +125,8 @@ var removals = []struct {
 	{[]string{"migrate aws re-encrypt"},
 		"The original AWS KMS ciphertexts are not changed or deleted, so you can switch back to them."},
 	{[]string{"operator snapshot restore"},
-		"The command asks for confirmation if the restore would discard newer data or bring back deleted data. The " +
+		"On a terminal, the command asks before any rollback unless you pass `--yes`. Scripts need `--yes` if the " +
+			"restore would discard newer data or bring back deleted data. The " +
 			"cluster's state from before the restore is saved in a file for 30 days. To undo the entire restore, run " +
 			"this command with that file. To recover only keys and secrets, pass the file to `lockstep operator " +
 			"snapshot merge`."},
@@ -141,11 +142,11 @@ var removals = []struct {
 	{[]string{"operator failover"},
 		"The command asks for confirmation unless you pass `--yes`. It does not delete any data directory, and it " +
 			"pauses scheduled key deletions. To return the failed nodes to the cluster, start them and run `lockstep " +
-			"operator rejoin`."},
+			"operator rejoin --unseal`."},
 	{[]string{"operator site failover"},
 		"The command asks for confirmation unless you pass `--yes`. It does not delete any data directory, and it " +
-			"pauses scheduled key deletions. To fail back to the original site, run `lockstep operator site rejoin` " +
-			"and then `lockstep operator site switchover`."},
+			"pauses scheduled key deletions. To fail back to the original site, run `lockstep operator site rejoin " +
+			"SITE --unseal` and then `lockstep operator site switchover`."},
 	{[]string{"operator rejoin", "operator site rejoin"},
 		"The command asks for confirmation unless you pass `--yes`. The output explains how to undo each revocation " +
 			"that is copied from the returning nodes. To see where each node keeps its data from before the rejoin, " +

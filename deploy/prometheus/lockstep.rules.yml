@@ -173,7 +173,7 @@ groups:
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} has nodes that a failover left behind"
           description: "These nodes receive no updates and cannot take over. They may have keys that the cluster lacks."
-          runbook: "Start the nodes with their existing data directories. Run 'lockstep operator site rejoin SITE', or 'lockstep operator rejoin' if the cluster has no named sites. Then unseal the nodes."
+          runbook: "Start the nodes with their existing data directories. Run 'lockstep operator site rejoin SITE --unseal', or 'lockstep operator rejoin --unseal' if the cluster has no named sites."
       - alert: LockstepSiteUnmerged
         expr: max by (job, site) (lockstep_site_unmerged_nodes) > 0
         for: 1h
@@ -181,7 +181,7 @@ groups:
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} may have changes that are not merged"
           description: "Acknowledged keys and revocations may exist only in the data directories that a failover left behind."
-          runbook: "Run 'lockstep operator site rejoin SITE', or 'lockstep operator rejoin' if the cluster has no named sites. Until the rejoin is complete, keep the old data directories and the key shares that unseal them."
+          runbook: "Run 'lockstep operator site rejoin SITE --unseal', or 'lockstep operator rejoin --unseal' if the cluster has no named sites. Until the rejoin is complete, keep the old data directories and the key shares that unseal them."
       - alert: LockstepOpenItems
         expr: max by (job) (lockstep_open_items) > 0
         for: 1h

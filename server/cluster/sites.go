@@ -320,14 +320,14 @@ func checkSite(v *fsm.View, site string) error {
 	switch {
 	case site == "" && len(known) > 0:
 		return rpc.Errorf(rpc.KindRefused, "this cluster has named sites (%s); specify the site that has survived: "+
-			"'lockstep operator site failover SITE'", strings.Join(sortedUnique(known), ", "))
+			"'lockstep operator site failover SITE --unseal'", strings.Join(sortedUnique(known), ", "))
 	case site == "" && !level.Taken(v, level.Sites):
 		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d of the data format, and this cluster has not "+
 			"finalized that upgrade; see 'lockstep operator recover --help'", level.Sites.Level)
 	case site == "":
 	case len(known) == 0:
 		return rpc.Errorf(rpc.KindNotFound, "no node has a site: sites require cluster level 3 and the 'site' "+
-			"setting on each node. To fail over without sites, use 'lockstep operator failover'")
+			"setting on each node. To fail over without sites, use 'lockstep operator failover --unseal'")
 	case !slices.Contains(known, site):
 		return rpc.Errorf(rpc.KindNotFound, "there is no site called %s; the sites are %s", site,
 			strings.Join(sortedUnique(known), ", "))

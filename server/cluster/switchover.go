@@ -80,7 +80,8 @@ func (n *Node) votersAt(ctx context.Context, g *leadership, site string, records
 	}
 	if len(ready) < max(1, voterCount(len(ready)+len(problems), records)) {
 		return nil, rpc.Errorf(rpc.KindRefused, "site %s is not ready to become the voting site (%s). Nothing was "+
-			"changed; first bring those nodes back. After a failover, run 'lockstep operator site rejoin %[1]s'. If "+
+			"changed; first bring those nodes back. After a failover, run "+
+			"'lockstep operator site rejoin %[1]s --unseal'. If "+
 			"the nodes are sealed, run 'lockstep operator unseal --cluster'. Remove a node only if its machine is "+
 			"permanently lost, not if it is cut off",
 			site, strings.Join(sortedUnique(problems), "; "))

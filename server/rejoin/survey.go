@@ -121,7 +121,7 @@ const stepsByHand = "Instead of a rejoin, stop each node that needs to rejoin, m
 func errNothingBehind(v *fsm.View, site string) error {
 	if sites := slices.Sorted(maps.Keys(membership.Unmerged(v, membership.All(v)))); len(sites) > 0 {
 		return kms.Errorf(kms.CodeConflict, "No node of %s is waiting to rejoin. Specify the returning site: "+
-			"%s, as in '%s'.",
+			"%s, as in '%s --unseal'.",
 			sitename.Or(site, "the unnamed site"), strings.Join(sites, " or "), sitename.Rejoin(sites[0]))
 	}
 	if last, _ := v.Restored(); last.Epoch == v.Began() {

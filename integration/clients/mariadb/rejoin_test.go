@@ -155,7 +155,7 @@ func (s *side) follow(marker string) int {
 	commands := strings.Split(strings.TrimSpace(s.block("operations/sites.md", marker)), "\n")
 	for _, command := range commands {
 		asks := strings.Contains(command, "site failover") || strings.Contains(command, "site rejoin")
-		if asks && !strings.Contains(command, " --") {
+		if asks && !strings.Contains(command, " --drill") {
 			command += " --yes"
 		}
 		s.Logf("$ %s\n%s", command, s.work.Run(`exec <<<"$SHARES"; `+command,
@@ -187,7 +187,7 @@ func TestTheWayBack(t *testing.T) {
 	a.revoke()
 	b.store()
 	resume := c.PauseSiteA(t)
-	b.follow("site failover b\n")
+	b.follow("site failover b --unseal")
 	b.rotate()
 	b.revoke()
 	for _, right := range rights {
