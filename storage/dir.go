@@ -58,6 +58,8 @@ type Dir struct {
 
 	operatorSeal       atomic.Pointer[OperatorSeal] // what operators have sealed; the content of held.json
 	operatorSealFileMu sync.Mutex                   // locked while held.json is written
+	operatorSealRetry  atomic.Bool                  // another attempt to write held.json is scheduled
+	closed             atomic.Bool
 }
 
 // Open opens the data directory dir and locks it against other processes. It creates a missing directory with mode
@@ -144,6 +146,7 @@ func (d *Dir) SetClusterID(id string) error {
 
 // Close releases the lock. The stores in the directory must be closed first.
 func (d *Dir) Close() error {
+	d.closed.Store(true)
 	// Unlock explicitly. A child process that is being started holds a copy of every descriptor until it calls exec,
 	// and would keep the lock until then.
 	unlocked := platform.UnlockFile(d.lock)

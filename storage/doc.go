@@ -3,8 +3,8 @@
 // which the state machine is built.
 //
 // A read returns either the stored data or an error that names the damage. After the first failed write, nothing more
-// is written. A write that hangs or fails is reported to the node within seconds. The process keeps running, because a
-// restarted node would be sealed.
+// is written, unless the write only lacked space (full.go). A write that hangs or fails is reported to the node within
+// seconds. The process keeps running, because a restarted node would be sealed.
 //
 // The package provides no confidentiality, because all data that it receives is already encrypted or public. Its
 // checksums detect accidents, not attacks. It does not repair damage: a damaged node starts with an empty directory and
@@ -20,7 +20,8 @@
 //	a stable value is corrupted            error       error, from NewRaft too            ErrFailed, *CorruptError
 //	an entry has vanished                  CheckStart  error                              ErrFailed, *CorruptError
 //	a page is damaged or unreadable        error       error, not a panic or a fault      ErrFailed
-//	a write or sync fails                  error       error, and every later write       ErrFailed, permanently
+//	a write finds the disk or quota full   error       waits                              ErrDiskFull, until it fits
+//	any other write, or any sync, fails    error       error, and every later write       ErrFailed, permanently
 //	a write takes more than 3 s            -           waits                              ErrDiskHung, until it ends
 //	free space is below the limit          -           commands refused, elections pass   ErrDiskLow, until it is freed
 //	a shrunk file cannot be created        -           unaffected                         -

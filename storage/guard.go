@@ -144,13 +144,15 @@ func (l *LogStore) Close() error {
 }
 
 // Trouble returns the reason why the store does not accept all writes now, or nil. A permanent failure takes precedence
-// over a hung write, and a hung write over low disk space.
+// over a write that waits or hangs, and such a write over low disk space.
 func (l *LogStore) Trouble() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.failedErr != nil:
 		return l.failedErr
+	case l.fullErr != nil:
+		return l.fullErr
 	case l.hungErr != nil:
 		return l.hungErr
 	default:
@@ -238,6 +240,9 @@ func (l *LogStore) tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, w := range l.inflight {
+		if l.fullErr != nil {
+			break // Waiting for space is not a hang.
+		}
 		if w.ticks++; w.ticks > l.options.HangTicks && !w.hung {
 			w.hung = true
 			if l.hungErr == nil {

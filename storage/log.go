@@ -49,11 +49,11 @@ type LogOptions struct {
 	HangTicks int
 	// Wrap, if set, wraps the bolt store. The wrapper sits below all of the LogStore's checks.
 	Wrap func(Store) Store
-	// OnTrouble is called with ErrDiskHung when a write hangs, and with ErrDiskLow when commands are refused for lack
-	// of space. It is called with ErrFailed when a write fails or corruption is found. For corruption, the error also
-	// wraps a *CorruptError. OnTrouble is called again when one problem replaces another. OnRecovered is called when no
-	// problem remains, which never happens after ErrFailed. Both are called in order, one at a time, from a dedicated
-	// goroutine, and may block.
+	// OnTrouble is called with ErrDiskHung when a write hangs, ErrDiskFull when it waits for space, and ErrDiskLow when
+	// commands are refused for lack of space. It is called with ErrFailed when a write fails or corruption is found.
+	// For corruption, the error also wraps a *CorruptError. OnTrouble is called again when one problem replaces
+	// another. OnRecovered is called when no problem remains, which never happens after ErrFailed. Both are called in
+	// order, one at a time, from a dedicated goroutine, and may block.
 	OnTrouble   func(error)
 	OnRecovered func()
 	// OnAppend is called with the time that it took to store a batch durably, and the number of entries. It must not
@@ -69,6 +69,7 @@ type LogOptions struct {
 // These are the errors of the log store. Each is returned wrapped with details.
 var (
 	ErrDiskLow  = errors.New("too little free disk space")
+	ErrDiskFull = errors.New("the data disk is full; the node resumes automatically when space is freed")
 	ErrDiskHung = errors.New("a disk write is stalled")
 	ErrFailed   = errors.New("the log store has failed and accepts no writes until the node is restarted")
 	ErrClosed   = errors.New("the log store is closed")
@@ -112,6 +113,7 @@ type LogStore struct {
 	inflight     []*pendingWrite // guarded by mu; writes that are running or waiting for writeLock
 	failedErr    error           // guarded by mu; the first failure or corruption, never cleared
 	lowSpaceErr  error           // guarded by mu; set while commands are refused for lack of space
+	fullErr      error           // guarded by mu; set while a write waits for space
 	hungErr      error           // guarded by mu; set while a write hangs
 	probing      bool            // guarded by mu; a check of the free space is running
 	ticks        int             // guarded by mu
@@ -335,7 +337,7 @@ func (l *LogStore) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 		begun := time.Now()
-		if err := l.store.StoreLogs(sealed); err != nil {
+		if err := l.awaitSpace(func() error { return l.store.StoreLogs(sealed) }); err != nil {
 			return err
 		}
 		if l.options.OnAppend != nil {
@@ -387,13 +389,13 @@ func (l *LogStore) deleteChunk(from, to uint64, suffix bool) error {
 	l.tail.noteDeleted(from, to)
 	l.truncated = l.truncated || suffix
 	l.mu.Unlock()
-	return l.store.DeleteRange(from, to)
+	return l.awaitSpace(func() error { return l.store.DeleteRange(from, to) })
 }
 
 // Set implements raft.StableStore.
 func (l *LogStore) Set(key, value []byte) error {
 	return l.parkOnError(l.write("storing "+string(key), func() error {
-		return l.store.Set(key, checksumValue(key, value))
+		return l.awaitSpace(func() error { return l.store.Set(key, checksumValue(key, value)) })
 	}))
 }
 

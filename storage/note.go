@@ -11,10 +11,14 @@ import (
 )
 
 // SetNote stores a value in the stable store, under a key that Raft does not use. Unlike Set, it never blocks on a
-// failure (see Arm), and returns the error.
+// failure (see Arm), and returns the error. On a full disk that is ErrDiskLow, and the store stays usable.
 func (l *LogStore) SetNote(key string, value []byte) error {
 	return l.write("storing "+key, func() error {
-		return l.store.Set([]byte(key), checksumValue([]byte(key), value))
+		err := l.store.Set([]byte(key), checksumValue([]byte(key), value))
+		if lacksSpace(err) {
+			return fmt.Errorf("%w: %w", ErrDiskLow, err)
+		}
+		return err
 	})
 }
 

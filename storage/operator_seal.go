@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+	"time"
 )
 
 // operatorSealFile is the name of the file that records deliberate sealing by operators.
@@ -28,7 +29,8 @@ type OperatorSeal struct {
 func (d *Dir) OperatorSeal() OperatorSeal { return *d.operatorSeal.Load() }
 
 // UpdateOperatorSeal updates the value that OperatorSeal returns, using the function change. The new value takes effect
-// immediately. It survives a restart only after the caller has called the returned write function successfully.
+// immediately. It survives a restart only after the caller has called the returned write function successfully. If
+// that fails for lack of space, the write is repeated in the background.
 func (d *Dir) UpdateOperatorSeal(change func(OperatorSeal) OperatorSeal) (write func() error) {
 	for {
 		was := d.operatorSeal.Load()
@@ -42,7 +44,15 @@ func (d *Dir) UpdateOperatorSeal(change func(OperatorSeal) OperatorSeal) (write 
 func (d *Dir) writeOperatorSeal() error {
 	d.operatorSealFileMu.Lock()
 	defer d.operatorSealFileMu.Unlock()
-	return saveFile(filepath.Join(d.path, operatorSealFile), d.OperatorSeal().withChecksum())
+	err := saveFile(filepath.Join(d.path, operatorSealFile), d.OperatorSeal().withChecksum())
+	if lacksSpace(err) && !d.operatorSealRetry.Swap(true) {
+		time.AfterFunc(spaceRetry, func() {
+			if d.operatorSealRetry.Store(false); !d.closed.Load() {
+				_ = d.writeOperatorSeal() // The first failure was reported.
+			}
+		})
+	}
+	return err
 }
 
 // checksummedOperatorSeal is the content of operatorSealFile. It has a checksum because nodes adopt the value with the

@@ -244,8 +244,8 @@ func (n *Node) Withdraw() {
 // Withdrawn reports whether Withdraw was called.
 func (n *Node) Withdrawn() bool { return n.withdrawn.Load() }
 
-// onTrouble is called by the log store. If writes hang or have failed, the node disconnects from Raft, so that the
-// others can elect a leader. If disk space is merely low, the node stays connected but rejects proposals.
+// onTrouble is called by the log store. If writes wait, hang or have failed, the node disconnects from Raft, so that
+// the others can elect a leader. If disk space is merely low, the node stays connected but rejects proposals.
 func (n *Node) onTrouble(err error) {
 	n.trouble.Store(&err)
 	n.cfg.Transport.CutRaft(n.withdrawn.Load() || !errors.Is(err, storage.ErrDiskLow))
