@@ -64,7 +64,7 @@ func (n *node) kmipClientEnds() (all []metrics.KMIPClient) {
 			}
 			for _, c := range user.KMIP.Certificates {
 				if end := kms.Time(c.Expires); first.Name == "" || end.Before(first.NotAfter) {
-					first = metrics.KMIPClient{Account: a.ID, Name: user.Name, NotAfter: end}
+					first = metrics.KMIPClient{Account: a.ID, Name: user.Name, Added: kms.Time(c.Added), NotAfter: end}
 				}
 			}
 		}

@@ -244,11 +244,12 @@ func (f *configFiles) expiries() (all []metrics.Certificate) {
 	if f == nil {
 		return nil
 	}
-	first := map[string]time.Time{}
+	first := map[string]*x509.Certificate{}
 	add := func(name string, chain [][]byte) {
 		for _, der := range chain {
-			if c, err := x509.ParseCertificate(der); err == nil && (first[name].IsZero() || c.NotAfter.Before(first[name])) {
-				first[name] = c.NotAfter
+			c, err := x509.ParseCertificate(der)
+			if err == nil && (first[name] == nil || c.NotAfter.Before(first[name].NotAfter)) {
+				first[name] = c
 			}
 		}
 	}
@@ -268,7 +269,8 @@ func (f *configFiles) expiries() (all []metrics.Certificate) {
 		add("key_store", c.cert.Certificate)
 	}
 	for _, name := range slices.Sorted(maps.Keys(first)) {
-		all = append(all, metrics.Certificate{Name: name, NotAfter: first[name]})
+		all = append(all, metrics.Certificate{Name: name, NotBefore: first[name].NotBefore,
+			NotAfter: first[name].NotAfter})
 	}
 	return all
 }

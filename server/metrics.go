@@ -199,6 +199,9 @@ func writtenPaths(cfg config.Node) (directories []disk.Directory, trails []disk.
 			directories = append(directories, disk.Directory{Name: name, Path: dir})
 		}
 		a := cfg.Audit
+		if a.MaxSize == 0 && a.MaxAge == 0 { // Retention removes only rotated files.
+			a.Retain, a.RetainSize = 0, 0
+		}
 		trails = append(trails, disk.Trail{Path: file, Node: cfg.Name, Compress: a.Compress, Retain: a.Retain,
 			RetainSize: a.RetainSize})
 	}

@@ -144,6 +144,10 @@ func (n *node) errNoSealConfig() error {
 			"site, add that site's nodes to this node's 'peers' setting. Run 'lockstep operator init' only if this "+
 			"is a new cluster.")
 	}
+	if !n.cluster.Status().Member {
+		return kms.Errorf(kms.CodeNotInitialized, "This node is not initialized, and has not joined a cluster yet. "+
+			"Run 'lockstep doctor' with the addresses of all nodes.")
+	}
 	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet. If its nodes lost their disks, "+
 		"restore a backup. Run 'lockstep operator init' only if this is a new cluster.")
 }

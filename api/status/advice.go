@@ -7,8 +7,8 @@ import (
 )
 
 // RejoinAdvice says what to do with the nodes that a failover left behind.
-const RejoinAdvice = "keep them running with their data directories. Once the link is back, run " +
-	"'" + rejoinAnySite + "', which also applies their revocations to the cluster. Then unseal them"
+const RejoinAdvice = "start them with their data directories, and keep clients away from them. Once they are " +
+	"connected, run '" + rejoinAnySite + " --unseal', which also applies their revocations to the cluster"
 
 // rejoinAnySite stands for the right command in advice; see ForSite.
 const rejoinAnySite = "lockstep operator site rejoin SITE"
@@ -18,6 +18,9 @@ func ForSite(advice, site string) string {
 	return strings.ReplaceAll(advice, rejoinAnySite, sitename.Rejoin(site))
 }
 
+const renewKMIPClient = "find the certificate with 'lockstep kmip client list', and run 'lockstep kmip client renew " +
+	"NAME --out DIR'. Once the client uses the new files: 'lockstep kmip client revoke NAME --keep CERTIFICATE'"
+
 // Advice maps the name of each check to what an operator should do if the check finds a problem. The Reason in a node's
 // health response is also used as a check name. A test verifies that every command in the advice exists.
 var Advice = map[string]string{
@@ -25,8 +28,16 @@ var Advice = map[string]string{
 		"connections, raise the node's open-file and memory limits, and limits.max_connections if it is set",
 	OpenTrust: "restrict it with 'lockstep role trust {} FILE', then run 'lockstep role revoke-sessions {}'",
 
-	"unreachable": "check that the node is running, and read its log. If its machine is permanently lost, run " +
+	diskNotice: "add disk space, or limit the audit log with audit.retain_size or audit.retain",
+	certificateNotice: "renew it with 'lockstep cert renew FILE --ca DIR', or at the CA that issued it, and replace " +
+		"the file. Clients also need a renewed CA certificate",
+
+	"unreachable": "start the node, or read its log. If its machine is lost, start a replacement with the same name " +
+		"and an empty data directory. Then run 'lockstep operator unseal --cluster'. To continue without the node: " +
 		"'lockstep operator remove NAME'",
+	"wrong_host": "if this is the node's new address, run 'lockstep cert renew FILE --ca DIR --host {}' on its API " +
+		"certificate (api.pem), and install the file. Update api_addr, peers and any listen address in each " +
+		"node's configuration, and restart the nodes whose configuration changed",
 	"sealed":    "submit the threshold number of key shares: 'lockstep operator unseal --cluster'",
 	"told":      "follow the advice in the node's message; its log has the details",
 	"behind":    "wait for the node to catch up; if it does not, check its disk and network",
@@ -35,9 +46,12 @@ var Advice = map[string]string{
 	"addresses": "specify every node in --addr or LOCKSTEP_ADDR; 'lockstep operator members' lists them",
 	"unheard": "find the node with 'lockstep operator members', then start it or restore its " +
 		"network connection",
-	"audit_sink":   "repair the sink: the node refuses all requests while too few sinks accept records",
-	"audit_missed": "this sink's copy of the audit log has a gap; the other sinks have the records",
-	"audit_files":  "check the disk and the permissions of the audit directory; the log names the file",
+	"audit_sink": "repair the sink: the node refuses all requests while too few sinks accept records",
+	"audit_missed": "this sink has a gap, which an AuditRecordsMissed record describes; look for the records in the " +
+		"node's other sinks. This reminder ends when the node restarts",
+	"audit_lost": "the node has no other sink, so it refused the requests that it could not record. An " +
+		"AuditRecordsMissed record describes the gap. This reminder ends when the node restarts",
+	"audit_files": "check the disk and the permissions of the audit directory; the log names the file",
 	"audit_unreadable": "find the file name in the node's log, keep the file, and check it: " +
 		"'lockstep audit verify FILE'",
 	"space": "free up space, or set audit.retain or audit.retain_size: a node whose disk is full refuses " +
@@ -56,16 +70,20 @@ var Advice = map[string]string{
 	"region_missing": "add the regions that the node's log names to its regions setting, then restart and unseal it. " +
 		"Use the same list on every node",
 
-	"no_leader": "restore the missing nodes or the network. If most voters stay down, keep the others running, keep " +
-		"every data directory, and follow docs/operations/recovery.md, beginning with " +
-		"'lockstep operator failover --drill'",
-	"needed": "check that the missing nodes are running, read their logs, and keep their data directories",
+	"no_leader": "start or reconnect {}, and wait: a missing node may have the newest changes. Keep every data " +
+		"directory. Only if most voters are off and will not return soon: 'lockstep operator failover --unseal'",
+	"emptied": "{} started without data. Put the original data directories back if they still exist, and start any " +
+		"stopped node. If the data is lost, keep all nodes running, and run 'lockstep operator failover --unseal'",
+	"disconnected": "most voters are running, so wait a few seconds for an election. If none follows, check the " +
+		"network between them. If their addresses changed, update peers in each node's configuration, and restart it",
+	"needed": "check that the missing nodes are running, read their logs, and keep their data directories. If " +
+		"their addresses changed, put the new ones in your profile or LOCKSTEP_ADDR",
 	"unwell": "check that {} is running, and read its log",
 
 	"cut_off": "restore the link or the other site; no other action is needed. Do not restart these nodes: a " +
 		"restarted node does not serve until it reaches a leader",
 	"site_no_leader": "if only the link is down, wait for it. If the voting site is lost, make sure that it stays " +
-		"off, and let the surviving site take over; begin with 'lockstep operator site failover SITE --drill'",
+		"off, and let the surviving site take over: 'lockstep operator site failover SITE --unseal'",
 	"site_leaders": "try again in a moment. If this persists, one site has taken over while the other still runs. " +
 		"Query each leader separately: 'lockstep operator site status'. The site that took over lists the other " +
 		"site's nodes as left behind: " + RejoinAdvice,
@@ -75,14 +93,15 @@ var Advice = map[string]string{
 	"site_behind": "check the link to site {} and its disks: a failover now would lose these changes",
 	"unfenced": "keep clients away from these nodes, because revocations do not reach them. They stop serving once " +
 		"the link is back. Run 'lockstep operator remove NAME' only if a machine is destroyed",
-	"left_behind": RejoinAdvice,
-	"superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice +
+	"left_behind": RejoinAdvice + ". Key deletions are held until then. If a machine is lost, start a replacement " +
+		"with the same name and an empty data directory instead",
+	"superseded": "rejoin the nodes left behind: " + RejoinAdvice +
 		". After a restore into empty nodes, stop {} instead, keep the data directories, and run " +
 		"'lockstep operator snapshot merge DIR'",
 	// The command names --addr, because the address in use may be that of the quarantined node.
 	"quarantined": "if a failover left nodes behind, keep them running with their data directories. Once the link " +
-		"is back, run '" + rejoinAnySite + " --addr URL', where URL is the address of a node that took over. Then " +
-		"unseal the rejoined nodes. If there was no failover, follow the node's message",
+		"is back, run '" + rejoinAnySite + " --addr URL --unseal', where URL is the address of a node that took " +
+		"over. If there was no failover, follow the node's message",
 	"directory_left_behind": "keep the directory until its changes are merged, because it may hold the only copy " +
 		"of some keys. Follow the steps for a quarantined node in docs/operations/troubleshooting.md",
 	"site_empty": "start the other nodes and restore the link to them. If another site has the cluster's keys, this " +
@@ -93,8 +112,10 @@ var Advice = map[string]string{
 	"unplaced":  "set site in each node's configuration; restart and unseal one node at a time",
 	"switching": "wait; if this persists, look for nodes that are down or sealed: 'lockstep operator members'",
 
-	"unmerged": "run '" + rejoinAnySite + "'. Until then, keep the old data directories of these nodes, " +
+	"unmerged": "run '" + rejoinAnySite + " --unseal'. Until then, keep the old data directories of these nodes, " +
 		"and the key shares that they had. For a disk that is lost permanently, add --give-up NAME",
+	"replaced": "only if the old disks are permanently lost, run '" + rejoinAnySite + " --unseal --give-up NAME'. " +
+		"Otherwise, merge each old data directory: 'lockstep operator snapshot merge DIR --repeat-revocations'",
 	"open_items": "the cluster lacks these changes. Repeat each one manually, or run " +
 		"'lockstep operator open-item accept ID' or 'lockstep operator open-item dismiss ID'",
 	"not_compared": "do so within 30 days of the merge, to record the changes as open items. If you merged a " +
@@ -118,7 +139,7 @@ var Advice = map[string]string{
 		"'lockstep operator snapshot release'. Add --hold-deletions if you still have nodes or backups to merge",
 	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",
 	"not_restored": "the backup destination (backup.to) already has backups. To restore their keys: 'lockstep " +
-		"operator snapshot restore FILE'. A new cluster needs its own backup.to",
+		"operator snapshot restore FILE --unseal'. A new cluster needs its own backup.to",
 
 	"unseal_fails": "check the node's log and its auto_unseal provider; you can still unseal the node with key shares",
 	"unseal_cycle": "use a different auto_unseal provider for one of the two clusters, or keep the key shares " +
@@ -130,14 +151,16 @@ var Advice = map[string]string{
 	"unseal_stopped": "you can still unseal the node with key shares. The file auto-unseal.stopped in its data_dir " +
 		"says what happened. Verify the PIN, then remove that file to allow one more attempt (docs/operations/hsm.md)",
 
-	"not_initialized": "if these nodes lost their disks, do not initialize them: run " +
-		"'lockstep operator snapshot restore FILE' (docs/operations/recovery.md). Only if this is a new cluster: " +
-		"'lockstep operator init'",
+	"not_initialized": "another node may have the cluster's data. Start all nodes in the peers setting, and list " +
+		"them all in --addr: an empty node joins automatically. If all disks are lost, see docs/operations/recovery.md",
+	"all_empty": "if these nodes lost their disks, do not initialize them: run " +
+		"'lockstep operator snapshot restore FILE --unseal' (docs/operations/recovery.md). Only if this is a new " +
+		"cluster: 'lockstep operator init'",
 	"seal_config":   "keep every data directory; the node's log says what is wrong with the seal configuration",
 	"no_lease":      "restore the missing nodes or the network: the node cannot reach a leader that has a quorum",
 	"no_quorum":     "restore nodes or the network until a majority is up; an election takes about a second",
 	"digest_split":  "keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'",
-	"disk":          "check the disk; after a disk error, restart the node",
+	"disk":          "if the data disk is full, free up space; after any other disk error, restart the node",
 	"clock":         "repair the machine's time synchronization",
 	"audit_blocked": "free up space on the audit disk or repair it; the node resumes automatically",
 	"stopping":      "no action is needed if the node is being restarted",
@@ -149,10 +172,11 @@ var Advice = map[string]string{
 		"see 'lockstep custom-key-store list'",
 	"key_store_off": "if the keys are needed, their owner must run 'lockstep custom-key-store connect STORE'",
 
-	"kmip_client": "find the certificate with 'lockstep kmip client list', and run 'lockstep kmip client renew NAME " +
-		"--out DIR'. Once the client uses the new files: 'lockstep kmip client revoke NAME --keep CERTIFICATE'",
+	"kmip_client": renewKMIPClient,
+	kmipNotice:    renewKMIPClient,
 
-	"not_joined": "the node has not joined the cluster yet; its status and log give the reason",
+	"not_joined": "an empty node joins the existing cluster automatically, usually within 15 seconds. Then run " +
+		"'lockstep operator unseal --cluster'. If it does not join, its log gives the reason",
 
 	"no_vote": "to make the node a voter again: 'lockstep operator promote {}'",
 	"joining": "wait: the node becomes a voter once it has caught up",

@@ -54,8 +54,8 @@ func (r *Report) judgeNodeBackup(h *wire.HealthAnswer) {
 	switch {
 	case b.Failure != "":
 		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
-	// A backup is also overdue after a restore, or on an uninitialized node that found backups. The method
-	// judgeClusterBackups reports those two cases.
+	// A backup is also overdue after a restore, or on an uninitialized node that found backups. Other
+	// findings cover those two cases.
 	case late > time.Hour && !b.AwaitsRelease && b.Found == 0:
 		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
 	}
@@ -67,20 +67,13 @@ func (r *Report) judgeNodeBackup(h *wire.HealthAnswer) {
 // judgeClusterBackups reports backup problems that concern the whole cluster. It runs after the individual nodes have
 // been judged.
 func (r *Report) judgeClusterBackups() {
-	waits, found := false, 0
+	waits := false
 	for _, n := range r.Nodes {
 		if n.Health != nil && n.Health.Backup != nil {
-			waits, found = waits || n.Health.Backup.AwaitsRelease, max(found, n.Health.Backup.Found)
+			waits = waits || n.Health.Backup.AwaitsRelease
 		}
 	}
 	if waits {
 		r.Warn("backup_held", "no backups are made until the %s is released", "restore")
-	}
-	// If the cluster is not initialized but backups exist, the nodes have most likely lost their disks. Advise
-	// restoring a backup instead of initializing a new cluster.
-	for i, f := range r.Findings {
-		if found > 0 && f.Check == "not_initialized" {
-			r.Findings[i].Advice = Advice["not_restored"]
-		}
 	}
 }

@@ -19,7 +19,7 @@ func TestWhatBackupsMean(t *testing.T) {
 		{ceremony.BackupAnswer{}, "not_initialized", "new cluster: 'lockstep operator init'", "has backups"},
 		// The nodes cannot see manual backups, so finding none does not prove that the cluster is new.
 		{ceremony.BackupAnswer{}, "not_initialized",
-			"do not initialize them: run 'lockstep operator snapshot restore FILE'", "has backups"},
+			"do not initialize them: run 'lockstep operator snapshot restore FILE --unseal'", "has backups"},
 		{ceremony.BackupAnswer{Found: 3}, "not_initialized", "snapshot restore", "operator init"},
 		{ceremony.BackupAnswer{AwaitsRelease: true, OverdueSeconds: 7200}, "", "snapshot release", "overdue"},
 		{ceremony.BackupAnswer{VersionsUnseen: true}, "", "s3:ListBucketVersions", "snapshot release"},

@@ -27,13 +27,11 @@ func (r *Report) Warn(check, format string, args ...any) {
 // Judge summarizes the nodes' reports and adds warnings for the problems it finds.
 func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
-	initialized := false
 	r.MarkLeftBehind()
 	r.SkipNodes((*Reported).gap)
 	for _, n := range r.Nodes {
 		if n.Health != nil && !n.LeftBehind && !IsQuarantined(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
-			initialized = initialized || n.Health.Initialized
 		}
 	}
 	for _, n := range r.Nodes {
@@ -66,15 +64,9 @@ func (r *Report) Judge(now time.Time) {
 		case h.Sealed && h.Initialized:
 			r.Warn("sealed", "%s is sealed", h.Name)
 		case isCutOff(h) && h.Reason == string(kms.CodeNoQuorum): // judgeCutOff reports it.
-		case h.Reason == string(kms.CodeNotInitialized) && initialized:
+		case h.Reason == string(kms.CodeNotInitialized):
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
-			r.replaceLastAdvice("not_joined")
-		case h.Reason == string(kms.CodeNotInitialized) && r.mayBeRebuilt(h):
-			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
-			r.replaceLastAdvice("site_empty")
-		case h.Reason == string(kms.CodeNotInitialized) && h.Site != "" && !r.hasSeveralSites():
-			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
-			r.replaceLastAdvice("site_alone")
+			r.replaceLastAdvice(r.emptyNodeAdvice(h))
 		case h.Reason != "":
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}
@@ -85,6 +77,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeNodeBackup(h)
 		r.judgeUnseal(n.Addr, h)
 		r.judgeMetrics(n, now)
+		r.judgeNotices(n, now)
 		r.judgeKeyStores(n)
 		r.judgeStorage(n)
 		r.judgeKMIP(n, now)
@@ -140,6 +133,9 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 		if missed := Number(m); missed > 0 {
 			r.Warn("audit_missed", "%s: the audit sink %s has missed %s since the node was started", name,
 				Label(m, "sink"), countOf(missed, "record"))
+			if Summarize(s).Sinks == 1 {
+				r.replaceLastAdvice("audit_lost")
+			}
 		}
 	})
 	s.Each("lockstep_audit_sink_trouble", func(m *dto.Metric) {
@@ -154,7 +150,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 		}
 	})
 	s.Each("lockstep_disk_remaining_seconds", func(m *dto.Metric) {
-		if days := Number(m) / day.Seconds(); days < 7 {
+		if days := Number(m) / day.Seconds(); days < diskProblemDays {
 			r.Warn("space", "%s: the disk of the %s directory will be full in %.1f days at the current rate",
 				name, Label(m, "directory"), days)
 		}
@@ -162,7 +158,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
 		left := time.Unix(int64(Number(m)), 0).Sub(now)
 		// A node that warns of one expiring certificate warns of all of them.
-		if left < 30*day && !hasWarning(n.Health, wire.WarningCertificateExpiry) {
+		if left < certificateProblem && !hasWarning(n.Health, wire.WarningCertificateExpiry) {
 			r.Warn("certificate", "%s: the %s certificate expires in %s", name, Label(m, "certificate"),
 				countOf(left.Hours()/24, "day"))
 		}
@@ -202,6 +198,7 @@ const (
 // tolerate a failure.
 func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	for _, m := range members {
+		r.nameUnreachable(m)
 		switch {
 		case m.Voter && m.Replica && m.Site == "": // A switchover or failover gives votes to the replicas of a site.
 			r.Warn("voting_replica", "%s is configured as a replica, but still votes", m.Name)

@@ -2,16 +2,68 @@ package status
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // replaceLastAdvice replaces the advice of the most recent finding with the advice for the given check. The finding
-// keeps its own check name, because scripts select findings by that name.
-func (r *Report) replaceLastAdvice(check string) {
-	r.Findings[len(r.Findings)-1].Advice = Advice[check]
+// keeps its own check name, because scripts select findings by that name. The names replace {} in the advice.
+func (r *Report) replaceLastAdvice(check string, names ...string) {
+	r.Findings[len(r.Findings)-1].Advice = strings.ReplaceAll(Advice[check], "{}", strings.Join(names, ", "))
+	r.setLastTopic(check)
+}
+
+// census sorts the queried nodes by what they can contribute to a quorum.
+type census struct {
+	silent, empty   []string // addresses that do not respond; names of nodes without data
+	current         []string // names of nodes that have the cluster's data
+	members, voters int      // as the current nodes count them; 0 if unknown
+}
+
+func (r *Report) census() (c census) {
+	for _, n := range r.Nodes {
+		switch h := n.Health; {
+		case h == nil:
+			c.silent = append(c.silent, n.Addr)
+		case !h.Initialized:
+			c.empty = append(c.empty, h.Name)
+		case !n.LeftBehind && !IsQuarantined(h) && !slices.Contains(c.current, h.Name):
+			c.current = append(c.current, h.Name)
+			c.members, c.voters = max(c.members, h.Members), max(c.voters, h.Voters)
+		}
+	}
+	return c
+}
+
+// InEmptyCluster reports whether a node knows that its whole cluster has no data. An empty node that has not caught up
+// with a leader cannot know that.
+func InEmptyCluster(h *wire.HealthAnswer) bool {
+	return !h.Initialized && (h.Leader || h.LagSeconds >= 0)
+}
+
+// emptyNodeAdvice selects the advice for a node without data. Nothing else may advise a restore or init. Both need
+// proof that no node has data, so a node that does not respond rules them out.
+func (r *Report) emptyNodeAdvice(h *wire.HealthAnswer) string {
+	some := func(is func(*wire.HealthAnswer) bool) bool {
+		return slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health != nil && is(n.Health) })
+	}
+	switch c := r.census(); {
+	case len(c.current) > 0:
+		return "not_joined"
+	case r.mayBeRebuilt(h):
+		return "site_empty"
+	case len(c.empty) < len(r.Nodes) || !some(InEmptyCluster):
+		return "not_initialized"
+	case some(func(h *wire.HealthAnswer) bool { return h.Backup != nil && h.Backup.Found > 0 }):
+		return "not_restored"
+	case h.Site != "" && !r.hasSeveralSites():
+		return "site_alone"
+	}
+	return "all_empty"
 }
 
 // hasLeader reports whether any node that responded knows of a leader.
@@ -24,15 +76,10 @@ func (r *Report) hasLeader() bool {
 
 // mostNodesUnreachable reports whether more than half of the addresses do not respond. The cluster may then have lost
 // its quorum even if a node still names a leader, because a leader notices the loss only after a while.
-func (r *Report) mostNodesUnreachable() bool {
-	silent := 0
-	for _, n := range r.Nodes {
-		if n.Health == nil {
-			silent++
-		}
-	}
-	return 2*silent > len(r.Nodes)
-}
+func (r *Report) mostNodesUnreachable() bool { return 2*len(r.census().silent) > len(r.Nodes) }
+
+// MayLackQuorum reports whether a request that needs the leader may wait in vain. Call it after Judge.
+func (r *Report) MayLackQuorum() bool { return !r.Writes || r.mostNodesUnreachable() }
 
 // judgeUnreachable warns about an address that does not respond. It advises removing the node only if there is a leader
 // and most addresses respond. In any other case, removal may be impossible, and the node may hold the newest state.
@@ -41,11 +88,18 @@ func (r *Report) judgeUnreachable(n *Reported) {
 		return
 	}
 	r.Warn("unreachable", "%s is not responding: %s", n.Addr, n.Error)
-	switch {
-	case strings.Contains(n.Error, "certificate has expired"):
+	says := func(words string) bool { return strings.Contains(n.Error, words) }
+	switch u, err := url.Parse(n.Addr); {
+	case says("certificate has expired"):
 		r.replaceLastAdvice("certificate")
+		r.setLastTopic("expired")
+	case err == nil && (says("certificate is valid for") || says("any IP SANs") || says("not valid for any names")):
+		r.replaceLastAdvice("wrong_host", u.Hostname())
 	case !r.hasLeader(), r.mostNodesUnreachable(), r.mayMissSite():
 		r.replaceLastAdvice("needed")
+		if c := r.census(); c.members > 0 && len(c.current) >= c.members { // Every member has responded.
+			r.setLastTopic("former_address")
+		}
 	}
 }
 
@@ -62,8 +116,24 @@ func (r *Report) judgeLeaderless() {
 // WarnLeaderless warns that no leader is known.
 func (r *Report) WarnLeaderless() {
 	r.Warn("no_leader", "no reachable node knows of a leader: %s", "the majority may be lost")
-	if r.HasSites() {
+	switch c := r.census(); {
+	case r.HasSites():
 		r.replaceLastAdvice("site_no_leader")
+	case c.voters > 0 && 2*(c.members-len(c.current)) < c.voters:
+		r.replaceLastAdvice("disconnected")
+	case c.voters > 0 && 2*(len(c.empty)-(c.members-c.voters)) >= c.voters:
+		r.replaceLastAdvice("emptied", c.empty...)
+	default:
+		r.replaceLastAdvice("no_leader", cmp.Or(strings.Join(c.silent, ", "), "the other nodes"))
+	}
+}
+
+// nameUnreachable puts a member's name into the advice for its address.
+func (r *Report) nameUnreachable(m kms.Member) {
+	for i, f := range r.Findings {
+		if addr, _, _ := strings.Cut(f.Text, " "); r.topic(f) == "unreachable" && (addr == m.APIAddr || addr == m.Name) {
+			r.Findings[i].Advice = strings.NewReplacer("the node", m.Name, "NAME", m.Name).Replace(f.Advice)
+		}
 	}
 }
 

@@ -44,7 +44,8 @@ type Report struct {
 	// Sites is nil without sites, or if they could not be listed. Set it before calling Judge.
 	Sites *kms.SitesAnswer `json:"sites,omitempty"`
 
-	unasked bool // whether JudgeUnasked found a member that was not queried
+	topics  map[string]string // by a finding's text; see topic
+	unasked bool              // whether JudgeUnasked found a member that was not queried
 }
 
 // Node holds the status that a node reports to unauthenticated callers.
@@ -85,6 +86,8 @@ type Reported struct {
 
 	Sample      *Sample `json:"-"`
 	SampleError string  `json:"-"` // why Sample is nil
+	// Collected is the node's entry in the cluster status, if that stands in for Sample.
+	Collected *kms.NodeStatus `json:"-"`
 }
 
 // MetricsSummary holds the parts of a node's metrics that the status command shows.

@@ -42,7 +42,8 @@ func (r *Report) SkipNodes(gap func(*Reported) (subject, reason string)) {
 func (n *Reported) gap() (subject, reason string) {
 	var missing []string
 	for _, g := range metricGroups {
-		if _, ok := n.Sample.Value(g.metric); !ok {
+		collected := n.Collected != nil && (g.subject == "disks" || g.subject == "certificates")
+		if _, ok := n.Sample.Value(g.metric); !ok && !collected {
 			missing = append(missing, g.subject)
 		}
 	}

@@ -1,10 +1,12 @@
 package status
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // judgeUnmerged warns until the changes of all nodes that were left behind at a site are merged or given up. The nodes
@@ -13,7 +15,28 @@ func (r *Report) judgeUnmerged(s kms.Site) {
 	if len(s.Unmerged) > 0 {
 		r.Warn("unmerged", "%s may have keys and revocations that are not merged yet, from %s",
 			sitename.Or(s.Name, "old data directories"), strings.Join(s.Unmerged, ", "))
-		r.adviseRejoin(s.Name)
+		r.Findings[len(r.Findings)-1].Advice = giveUpAdvice("unmerged", s)
+	}
+}
+
+func giveUpAdvice(check string, s kms.Site) string {
+	return ForSite(strings.Replace(Advice[check], "NAME", strings.Join(s.Unmerged, " --give-up "), 1), s.Name)
+}
+
+// JudgeReplaced corrects the advice for unmerged nodes that are known to have no saved state, because empty nodes have
+// replaced them. A plain rejoin would find nothing to merge.
+func (r *Report) JudgeReplaced(copies []ceremony.NodeCopies) {
+	mayHaveState := func(name string) bool {
+		return !slices.ContainsFunc(copies, func(c ceremony.NodeCopies) bool {
+			return c.Node == name && c.Reason == "" && len(c.FormerStates) == 0
+		})
+	}
+	for _, s := range r.sites() {
+		for i, f := range r.Findings {
+			if f.Advice == giveUpAdvice("unmerged", s) && !slices.ContainsFunc(s.Unmerged, mayHaveState) {
+				r.Findings[i].Advice = giveUpAdvice("replaced", s)
+			}
+		}
 	}
 }
 

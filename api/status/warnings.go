@@ -22,6 +22,9 @@ const OpenTrust = "open_trust"
 
 // IsReminder reports whether a finding only asks for a review, and so must not change an exit status.
 func IsReminder(f kms.Finding) bool {
+	if isNotice(f) || f.Check == "audit_missed" { // A sink that still fails is reported as audit_sink.
+		return true
+	}
 	return f.Check == OpenTrust || f.Check == connectionsFull || wire.WarningCode(f.Check).IsReminder()
 }
 
@@ -72,6 +75,7 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 			}
 		default:
 			r.Warn("told", "%s: %s", h.Name, w.Text)
+			r.setLastTopic("told:" + string(w.Code))
 			if w.Code == wire.WarningCertificateExpiry {
 				r.replaceLastAdvice("certificate")
 			} else if w.Code == wire.WarningRegionMissing {

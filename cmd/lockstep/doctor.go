@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,8 +30,8 @@ func (a commands) doctor() *cobra.Command {
 		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state,
 certificates, free space, the audit log, key shares, backups, versions, storage format levels, voters, sites and fault
 tolerance. It lists keys that nobody can manage, limits that are nearly reached, and changes that are waiting
-for approval. It shows each node's open and evicted client connections. It suggests a fix for each problem, and always
-lists what it could not check.
+for approval. It shows each node's open and evicted client connections. It prints the next step first, then each other
+cause once. JSON output has every finding. The command always lists what it could not check.
 
 The backup check uses the result of each node's last backup. To check that the file still exists, run
 'lockstep operator snapshot verify'.
@@ -65,6 +64,9 @@ change the exit status.`,
 			} else {
 				d.Recommended = nil
 			}
+			if causes := d.Causes(); len(causes) > 0 {
+				d.NextStep = &causes[0]
+			}
 			if err := a.Print(d, func(w io.Writer) { printDiagnosis(w, d) }); err != nil {
 				return err
 			}
@@ -84,7 +86,7 @@ change the exit status.`,
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
 		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites", "ListOpenItems", "ListAccounts",
-		"GetClusterStatus", "ListApprovals"))
+		"GetClusterStatus", "ListApprovals", "DestructionStatus"))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (*statuscmd.Diagnosis, error) {
@@ -167,15 +169,17 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	default:
 		fmt.Fprintln(w, "No action is needed.")
 	}
-	for _, f := range slices.Concat(d.Findings, d.Reminders) {
-		fmt.Fprintf(w, "! %s\n  %s\n", f.Text, f.Advice)
+	for i, f := range d.Causes() {
+		if i == 0 {
+			fmt.Fprintf(w, "Next step:\n! %s\n  %s\n\n", f.Text, f.Advice)
+		} else {
+			fmt.Fprintf(w, "! %s\n  %s\n", f.Text, f.Advice)
+		}
 	}
 	if d.Bearing != nil && len(d.Findings) == 0 {
 		fmt.Fprintln(w, d.Bearing)
 	}
-	for _, text := range d.Hidden {
-		fmt.Fprintf(w, "? not checked: %s\n", text)
-	}
+	printUnchecked(w, d.Hidden)
 	backupcmd.ListOpenItems(w, "FIRST OPEN ITEMS", d.OpenItems)
 	statuscmd.AppendConnections(w, d.Connections)
 	statuscmd.AppendSites(w, d.Sites)
@@ -187,5 +191,22 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	}
 	for _, f := range d.Checklist {
 		fmt.Fprintf(w, "- %s\n  %s\n", f.Text, f.Advice)
+	}
+}
+
+// printUnchecked prints each reason once, after the checks that it prevented.
+func printUnchecked(w io.Writer, hidden []string) {
+	var reasons []string
+	subjects := map[string][]string{}
+	for _, text := range hidden {
+		subject, _, _ := strings.Cut(text, ": ")
+		reason := text[len(subject):]
+		if subjects[reason] == nil {
+			reasons = append(reasons, reason)
+		}
+		subjects[reason] = append(subjects[reason], subject)
+	}
+	for _, reason := range reasons {
+		fmt.Fprintf(w, "? not checked: %s%s\n", strings.Join(subjects[reason], "; "), reason)
 	}
 }

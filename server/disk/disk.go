@@ -5,14 +5,18 @@
 // be filling up until the next rotation. Likewise, a disk whose oldest files are about to be removed would appear to be
 // nearly full.
 //
+// A second estimate, for notice weeks ahead, uses the median growth of up to a week.
+//
 // A hung file system is left out of the report, and callers do not wait for it.
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +29,7 @@ import (
 
 const (
 	sampleInterval = 5 * time.Minute
+	weekSamples    = 7*288 + 1
 	maxSamples     = 73 // six hours of samples
 	minSamples     = 7  // half an hour of samples
 
@@ -49,8 +54,10 @@ type Disks struct {
 
 	mu sync.Mutex
 	// secondsLeft maps a device to the seconds until it is full. A missing device has no estimate. Guarded by mu.
-	secondsLeft map[uint64]float64
+	secondsLeft map[uint64]estimate
 }
+
+type estimate struct{ recent, sustained float64 }
 
 type space struct {
 	metrics.Disk
@@ -64,7 +71,9 @@ func New(directories []Directory, trails []Trail) *Disks {
 		d.probes = append(d.probes, &Probe[space]{Read: func() (space, error) {
 			free, size, err := storage.Space(one.Path)
 			device, more := deviceOf(one.Path)
-			return space{metrics.Disk{Directory: one.Name, Free: free, Size: size, Left: math.NaN()}, device}, errors.Join(err, more)
+			disk := metrics.Disk{Directory: one.Name, Free: free, Size: size, Left: math.NaN(),
+				SustainedLeft: math.NaN()}
+			return space{disk, device}, errors.Join(err, more)
 		}})
 	}
 	return d
@@ -82,7 +91,7 @@ func (d *Disks) Now() (all []metrics.Disk) {
 			now := s.Disk
 			d.mu.Lock()
 			if left, known := d.secondsLeft[s.device]; known {
-				now.Left = left
+				now.Left, now.SustainedLeft = left.recent, left.sustained
 			}
 			d.mu.Unlock()
 			all = append(all, now)
@@ -97,11 +106,11 @@ func (d *Disks) Run(ctx context.Context) {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {
-		left := map[uint64]float64{}
+		left := map[uint64]estimate{}
 		for device, s := range d.sample(time.Now()) {
 			samples := append(filling[device], s)
-			filling[device] = samples[max(0, len(samples)-maxSamples):]
-			left[device] = secondsUntilFull(filling[device])
+			filling[device] = samples[max(0, len(samples)-weekSamples):]
+			left[device] = estimateFrom(filling[device])
 		}
 		d.mu.Lock()
 		d.secondsLeft = left
@@ -121,9 +130,13 @@ type sample struct {
 	others float64 // space used by everything but the trails, plus a constant offset
 	trails float64 // space used by the trails once they are compressed
 
-	headroom     []float64       // bytes left under the size limit, for each trail that has one
-	untilRemoval []time.Duration // time until the oldest file is removed, for each trail with an age limit
-	unbounded    int             // number of trails without a limit
+	limits []limit // one for each trail
+}
+
+// limit says how much further a trail can grow. A field is +Inf if its retention setting is off.
+type limit struct {
+	bytes   float64 // left under the size limit
+	seconds float64 // until the oldest file is removed
 }
 
 // sample measures all file systems, keyed by device. It leaves out a file system that cannot be read completely.
@@ -156,33 +169,36 @@ func (s *sample) add(t Trail, use audit.Use, now time.Time) {
 	s.free += float64(use.Files - use.Settled)
 	s.others -= float64(use.Files + use.Index)
 	s.trails += settled
-	switch {
-	case t.RetainSize > 0 && use.Settled > 0: // The index grows and shrinks in proportion to the files.
-		s.headroom = append(s.headroom, max(0, float64(t.RetainSize-use.Settled))*settled/float64(use.Settled))
-	case t.Retain > 0 && !use.Oldest.IsZero():
-		s.untilRemoval = append(s.untilRemoval, max(0, t.Retain-now.Sub(use.Oldest)))
-	default:
-		s.unbounded++
+	l := limit{math.Inf(1), math.Inf(1)}
+	if t.RetainSize > 0 { // The index grows and shrinks in proportion to the files.
+		l.bytes = max(0, float64(t.RetainSize-use.Settled)) * max(1, settled) / max(1, float64(use.Settled))
 	}
+	if t.Retain > 0 {
+		l.seconds = max(0, t.Retain-now.Sub(cmp.Or(use.Oldest, now))).Seconds()
+	}
+	s.limits = append(s.limits, l)
+}
+
+func estimateFrom(all []sample) estimate {
+	if len(all) < maxSamples {
+		return estimate{secondsUntilFull(all, slope), math.NaN()}
+	}
+	return estimate{secondsUntilFull(all[len(all)-maxSamples:], slope), secondsUntilFull(all, medianSlope)}
 }
 
 // secondsUntilFull estimates the time until the file system is full. It returns +Inf if that never happens, and NaN if
 // there are too few samples.
-func secondsUntilFull(all []sample) float64 {
+func secondsUntilFull(all []sample, rate func([]sample, func(sample) float64) float64) float64 {
 	if len(all) < minSamples {
 		return math.NaN()
 	}
 	last := all[len(all)-1]
-	others := slope(all, func(s sample) float64 { return s.others })
-	trails := slope(all, func(s sample) float64 { return s.trails })
-	bound := math.Inf(1)
-	if last.unbounded == 0 {
-		bound = 0
-		for _, more := range last.headroom {
-			bound += more
-		}
-		for _, more := range last.untilRemoval {
-			bound += max(0, trails) * more.Seconds() / float64(len(last.untilRemoval)+len(last.headroom))
+	others := rate(all, func(s sample) float64 { return s.others })
+	trails := rate(all, func(s sample) float64 { return s.trails })
+	bound := 0.0
+	for _, l := range last.limits {
+		if trails > 0 {
+			bound += min(l.bytes, trails*l.seconds/float64(len(last.limits)))
 		}
 	}
 	if others+trails <= 0 {
@@ -199,6 +215,18 @@ func secondsUntilFull(all []sample) float64 {
 		return math.Inf(1)
 	}
 	return seconds
+}
+
+// medianSlope returns the median growth per second of seven equal periods. After a week these are days, so neither a
+// burst nor a quiet night or weekend changes the result.
+func medianSlope(all []sample, of func(sample) float64) float64 {
+	rates := make([]float64, 7)
+	for i := range rates {
+		from, to := all[i*(len(all)-1)/len(rates)], all[(i+1)*(len(all)-1)/len(rates)]
+		rates[i] = (of(to) - of(from)) / to.at.Sub(from.at).Seconds()
+	}
+	slices.Sort(rates)
+	return rates[len(rates)/2]
 }
 
 // slope returns the least-squares slope of the samples, per second.

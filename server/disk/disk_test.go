@@ -53,11 +53,11 @@ func TestRemaining(t *testing.T) {
 			s := sample{at: at, free: free, others: -free}
 			files := int64((c.has - days*c.trails) * gb)
 			s.add(c.trail, audit.Use{Files: files, Settled: files, Oldest: at.Add(-c.oldest)}, at)
-			if all = append(all, s); len(all) < minSamples && !math.IsNaN(secondsUntilFull(all)) {
+			if all = append(all, s); len(all) < minSamples && !math.IsNaN(estimateFrom(all).recent) {
 				t.Errorf("%s: it is told after %d samples", c.name, len(all))
 			}
 		}
-		if got := secondsUntilFull(all) / day.Seconds(); got != c.want && !(math.Abs(got-c.want) < c.want/100) {
+		if got := estimateFrom(all).recent / day.Seconds(); got != c.want && !(math.Abs(got-c.want) < c.want/100) {
 			t.Errorf("%s: %.1f days, want %.1f", c.name, got, c.want)
 		}
 	}

@@ -198,6 +198,16 @@ var nodeMetrics = []metricDef{
 			"syslog collectors, KMIP and the client certificate for external key stores.",
 		each(func(s *State) []Certificate { return s.Certificates }, func(c Certificate) float64 { return float64(c.NotAfter.Unix()) },
 			func(c Certificate) []string { return []string{c.Name} }), "certificate"),
+	gauge("certificate_not_before_timestamp_seconds",
+		"Start of the validity of each certificate whose expiry time is reported.",
+		each(func(s *State) []Certificate { return s.Certificates },
+			func(c Certificate) float64 { return float64(c.NotBefore.Unix()) },
+			func(c Certificate) []string { return []string{c.Name} }), "certificate"),
+	gauge("kmip_client_certificate_added_timestamp_seconds",
+		"Time at which an account's first-expiring KMIP client certificate was added.",
+		each(func(s *State) []KMIPClient { return s.KMIPClients },
+			func(c KMIPClient) float64 { return float64(c.Added.Unix()) },
+			func(c KMIPClient) []string { return []string{c.Account, c.Name} }), "account", "client"),
 	gauge("kmip_client_certificate_expiry_timestamp_seconds",
 		"Earliest expiry time among the unrevoked certificates of an account's KMIP clients.",
 		each(func(s *State) []KMIPClient { return s.KMIPClients },
@@ -272,6 +282,10 @@ var storageMetrics = []metricDef{
 		"Estimated time until the directory's file system is full, based on the last 6 hours of growth. "+
 			"The value is +Inf if usage is not growing, and NaN during the first half hour of measurement.",
 		each(disks, func(d Disk) float64 { return d.Left }, diskLabels), "directory"),
+	gauge("disk_sustained_remaining_seconds",
+		"Estimated time until the directory's file system is full, based on the median growth of up to 7 days, "+
+			"which ignores bursts. The value is +Inf if usage is not growing, and NaN during the first 6 hours.",
+		each(disks, func(d Disk) float64 { return d.SustainedLeft }, diskLabels), "directory"),
 }
 
 // backupValue emits a value only on a node that makes scheduled backups.

@@ -186,9 +186,9 @@ func TestTable(t *testing.T) {
 			Anchor: now.Add(time.Minute)},
 		Site: "a", Sites: []kms.Site{{Name: "a"}}, Accounts: []AccountUse{{"1", "a", 1}},
 		Limits:       []limits.Use{limits.Users.Use(1)},
-		KMIPClients:  []KMIPClient{{"1", "db", now}},
+		KMIPClients:  []KMIPClient{{"1", "db", now, now}},
 		Approvals:    &ceremony.ApprovalStatus{},
-		Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
+		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 3, 4}}, Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
 	got := gathered(t, node(s))
 	for i := range stateMetrics {
 		name := strings.Split(stateMetrics[i].desc.String(), `"`)[1]

@@ -167,14 +167,14 @@ type Sink struct {
 
 // KMIPClient is the client of an account whose certificate ends first.
 type KMIPClient struct {
-	Account, Name string
-	NotAfter      time.Time
+	Account, Name   string
+	Added, NotAfter time.Time
 }
 
 // Certificate is a certificate that this node uses.
 type Certificate struct {
-	Name     string
-	NotAfter time.Time
+	Name                string
+	NotBefore, NotAfter time.Time
 }
 
 // Disk is a file system that this node writes to.
@@ -185,4 +185,6 @@ type Disk struct {
 	// Left is the number of seconds until the disk is full at the current rate. It is +Inf if the disk is not filling,
 	// and NaN if the rate is not known yet.
 	Left float64
+	// SustainedLeft is like Left, at the rate that is typical of the last week.
+	SustainedLeft float64
 }

@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -14,6 +15,8 @@ import (
 
 // Diagnosis is the result of checking a cluster for problems.
 type Diagnosis struct {
+	// NextStep is the first of Causes, or nil.
+	NextStep *kms.Finding      `json:"next_step,omitempty"`
 	Findings []kms.Finding     `json:"findings"`
 	Bearing  *status.Tolerance `json:"bearing,omitempty"` // nil if the caller may not list the members
 	Sites    *kms.SitesAnswer  `json:"sites,omitempty"`   // nil without sites, or if they cannot be listed
@@ -30,6 +33,14 @@ type Diagnosis struct {
 	OpenItems []ceremony.OpenItem `json:"open_items,omitempty"`
 	// Connections has the client connections of each node that reports them.
 	Connections map[string]*kms.ConnectionUsage `json:"connections,omitempty"`
+
+	report *status.Report // nil for a stopped node
+}
+
+// Causes returns one finding for each cause, the most urgent first and the reminders last.
+func (d *Diagnosis) Causes() []kms.Finding {
+	r := cmp.Or(d.report, new(status.Report))
+	return append(r.Causes(d.Findings), r.Causes(d.Reminders)...)
 }
 
 const maxOpenItemsNamed = 5
@@ -42,12 +53,12 @@ func (d *Diagnosis) setFindings(all []kms.Finding) {
 // Diagnose checks the cluster for problems. Like the status command, it queries every address from the command line. It
 // also fetches the list of members from one node, and runs the checks that need the caller's credentials.
 func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis, error) {
-	c := &commands{App: a, token: metricsToken}
+	c := &commands{App: a, token: metricsToken, impatient: true}
 	r, err := c.collectReport(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d := &doctor{report: r}
+	d := &doctor{Diagnosis: Diagnosis{report: r}}
 	if hidden := c.addSites(ctx, r); hidden != "" {
 		r.Unchecked = append(r.Unchecked, hidden)
 		d.Incomplete = true
@@ -58,16 +69,13 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool { return n.Health != nil && n.Sample == nil })
 
 	var blocked error
-	addrs := a.Addrs()
-	if r.ListsSites() && r.Writes {
-		addrs = bestAddrs(r)
-	} else if r.ListsSites() { // Each check would wait for a leader in vain.
+	if r.ListsSites() && !r.Writes { // Each check would wait for a leader in vain.
 		blocked = errors.New("no node accepts writes")
 	}
-	if d.client, err = a.ConnectTo(addrs); err != nil {
+	if d.client, err = a.ConnectTo(bestAddrs(r)); err != nil {
 		return nil, err
 	}
-	d.runChecks(ctx, blocked)
+	blocked = d.runChecks(ctx, blocked)
 	d.Checklist = append(missedChecks(r, d.members), d.Checklist...)
 	if l := r.Level; l == nil {
 		r.Skip("the upgrade level", "no node reports it")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
@@ -29,6 +30,8 @@ var checks = []struct {
 	{name: "unfinished rekeys", run: plain(judgeRekey), optional: true},
 	{name: "whether the key shares are still available", run: plain(judgeShares)},
 	{name: "whether every key can be managed", run: judgeLockedKeys},
+	{name: "disks and certificates in the cluster status", run: judgeCollected, optional: true},
+	{name: "saved states of unmerged nodes", run: judgeReplaced, optional: true},
 	{name: "usage of each limit", run: judgeLimits, optional: true},
 	{name: "client connections", run: judgeConnections, optional: true},
 	{name: "pending approvals", run: judgeApprovals, optional: true},
@@ -39,7 +42,6 @@ var checks = []struct {
 // doctor holds the state of one diagnosis.
 type doctor struct {
 	Diagnosis
-	report  *status.Report
 	client  *client.Client
 	members []kms.Member
 
@@ -60,8 +62,29 @@ func plain(run func(context.Context, *status.Report, *client.Client) error) func
 	return func(ctx context.Context, d *doctor) error { return run(ctx, d.report, d.client) }
 }
 
-// runChecks runs all checks. If blocked is not nil, it lists them as not checked for that reason instead.
-func (d *doctor) runChecks(ctx context.Context, blocked error) {
+// quorumPatience is how long doctor waits for a response once it has seen that the quorum may be lost.
+const quorumPatience = 2 * time.Second
+
+var errNoQuorum = errors.New("the cluster is unavailable")
+
+// run runs one check. It returns errNoQuorum if the other checks would fail too.
+func (d *doctor) run(ctx context.Context, check func(context.Context, *doctor) error) error {
+	if d.report.MayLackQuorum() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, quorumPatience)
+		defer cancel()
+	}
+	err := check(ctx, d)
+	// An empty node's error advises a restore or init, without knowing the other nodes.
+	if kms.CodeOf(err) == kms.CodeNotInitialized || d.report.MayLackQuorum() && cli.IsTransient(err) {
+		return errNoQuorum
+	}
+	return err
+}
+
+// runChecks runs all checks. If blocked is not nil, it lists them as not checked for that reason instead. It returns
+// the reason why further requests are pointless, if any.
+func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 	var partial []string
 	for _, c := range checks {
 		err := blocked
@@ -69,7 +92,10 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) {
 			err = errors.New("the member list is unavailable")
 		}
 		if err == nil {
-			err = c.run(ctx, d)
+			err = d.run(ctx, c.run)
+		}
+		if errors.Is(err, errNoQuorum) {
+			blocked = err
 		}
 		if kms.CodeOf(err) == kms.CodeUnauthenticated { // More failures would only trigger the node's back-off.
 			blocked = errors.New("no valid credentials")
@@ -81,12 +107,32 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) {
 			partial = append(partial, c.name)
 		}
 	}
-	if len(partial) == 0 {
-		return
+	if len(partial) == 0 || blocked != nil {
+		return blocked
 	}
 	if all, err := d.client.ListAccounts(ctx, &kms.ListRequest{Limit: 2}); err != nil || len(all.Accounts) > 1 {
 		d.report.Skip(strings.Join(partial, " and ")+" in other accounts", "run doctor as an identity in each account")
 	}
+	return nil
+}
+
+func judgeCollected(ctx context.Context, d *doctor) error {
+	s, err := d.clusterStatus(ctx)
+	if err == nil {
+		d.report.JudgeCollected(s)
+	}
+	return err
+}
+
+func judgeReplaced(ctx context.Context, d *doctor) error {
+	if !slices.ContainsFunc(d.report.Findings, func(f kms.Finding) bool { return f.Check == "unmerged" }) {
+		return nil
+	}
+	s, err := d.client.DestructionStatus(ctx, &ceremony.DestructionStatusRequest{})
+	if err == nil {
+		d.report.JudgeReplaced(s.Nodes)
+	}
+	return err
 }
 
 func judgeMembers(ctx context.Context, d *doctor) error {
@@ -105,8 +151,7 @@ func judgeUnasked(_ context.Context, d *doctor) error {
 		names = append(names, m.Name)
 	}
 	if len(names) > 0 {
-		return errors.New("add the addresses of " + strings.Join(names, ", ") + " to --addr to check their disks, " +
-			"memory and certificates")
+		return errors.New("add the addresses of " + strings.Join(names, ", ") + " to --addr to check them fully")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,8 @@ func (c *commands) status() *cobra.Command {
 problems. The lease is how long a node may still serve without the leader. Health checks need no credentials. To
 include the details that come from the nodes' metrics, pass --metrics-token. Development nodes do not require this
 token. If you have permission to list the cluster members, the command also shows the sites and warns about members
-that are missing from --addr. The exit status is 1 if no node can serve cryptographic requests. For just health and
+that are missing from --addr. Operators need no token for notices about disks and certificates.
+The exit status is 1 if no node can serve cryptographic requests. For just health and
 unseal progress, use 'lockstep operator status'.`,
 		Example: "  lockstep status\n  LOCKSTEP_METRICS_TOKEN=... lockstep status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -39,6 +41,7 @@ unseal progress, use 'lockstep operator status'.`,
 			members := c.members(cmd.Context(), r)
 			r.JudgeUnasked(members)
 			r.JudgeVoters(members)
+			c.addCollected(cmd.Context(), r, members)
 			err = c.Print(r, func(w io.Writer) {
 				printReport(w, r)
 				if hidden != "" {
@@ -57,7 +60,7 @@ unseal progress, use 'lockstep operator status'.`,
 			return nil
 		},
 	}
-	return c.addFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "ListSites"))
+	return c.addFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "ListSites", "GetClusterStatus"))
 }
 
 const membersUnknownNote = `Only these addresses were queried, so other members may be down. List every node
@@ -97,10 +100,31 @@ func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	return answer.Members
 }
 
+// addCollected adds the notices about disks and certificates, unless the metrics of all members were read.
+func (c *commands) addCollected(ctx context.Context, r *status.Report, members []kms.Member) {
+	unread := func(n *status.Reported) bool { return n.Health != nil && n.Sample == nil }
+	if members == nil || !r.Writes || len(members) <= len(r.Nodes) && !slices.ContainsFunc(r.Nodes, unread) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
+	defer cancel()
+	if to, err := c.ConnectTo(bestAddrs(r)); err == nil {
+		if s, err := to.GetClusterStatus(ctx); err == nil { // Otherwise they stay in r.Unchecked.
+			r.JudgeCollected(s)
+		}
+	}
+}
+
 // collectReport queries every address for its health, seal status and metrics.
 func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	nodes, err := queryAll(c.App, func(to *client.Client, addr string) *status.Reported {
 		n := &status.Reported{Node: queryNode(ctx, c.App, to, addr)}
+		if h := n.Health; c.impatient && h != nil && h.Reason != "" && (h.LeaderName == "" || h.CutOff) {
+			// A machine that is off does not refuse connections, so they would last until --timeout.
+			time.AfterFunc(siteHealthTimeout, func() { cancel(context.DeadlineExceeded) })
+		}
 		if n.Health != nil { // Do not wait a second time for a node that does not respond.
 			var err error
 			n.Sample, err = c.fetchMetrics(ctx, to)
@@ -169,6 +193,9 @@ func printReport(w io.Writer, r *status.Report) {
 			lease, trail, left = formatSeconds(t.LeaseSeconds), t.Audit(), t.DaysLeft()
 		} else {
 			hidden = true
+		}
+		if s := n.Collected; s != nil {
+			left = cmp.Or(s.DiskLasts, left)
 		}
 		row(h.Name, h.Site, n.Addr, n.State(), h.Leader, h.CanServeCrypto, h.CanWrite, lease, formatLag(h),
 			h.AppliedIndex, trail, left, h.Version)

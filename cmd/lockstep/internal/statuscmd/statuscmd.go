@@ -26,6 +26,8 @@ import (
 type commands struct {
 	*cli.App
 	token string // value of --metrics-token
+	// impatient limits the wait for other nodes once a node reports that it has no leader.
+	impatient bool
 }
 
 // Commands returns the status and top commands.

@@ -1,0 +1,119 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// A cause is a topic that explains findings of other topics. The texts of its details are appended to its own. Its
+// symptoms are left out: those that outlast the cause appear once it is fixed.
+type cause struct {
+	topic             string
+	details, symptoms []string
+}
+
+var (
+	quorumSymptoms = []string{"needed", "unwell", "unheard", "bearing", "sealed", "no_lease", "no_quorum", "behind",
+		"not_joined", "told:not_joined"}
+	auditSymptoms = []string{"audit_sink", "audit_files", "no_quorum"}
+	joinDetails   = []string{"told:membership", "told:not_joined", "told:receiving_snapshot"}
+)
+
+// causes is in the order in which an operator should act. Topics that are not listed come at the empty one.
+var causes = []cause{
+	// While a node cannot be queried or cannot write, a failover would be premature.
+	{topic: "wrong_host"},
+	{topic: "expired"},
+	{"disk", []string{"space"}, []string{"no_quorum", "no_lease", "unheard", "behind", "disconnected"}},
+	{"audit_blocked", []string{"space"}, auditSymptoms},
+	{"digest_split", []string{"told:digest_split"}, []string{"no_quorum"}},
+	{"emptied", nil, append([]string{"told:membership"}, quorumSymptoms...)},
+	{"site_no_leader", nil, quorumSymptoms},
+	{"no_leader", nil, quorumSymptoms},
+	{"not_joined", joinDetails, []string{"unheard"}},
+	{"not_initialized", joinDetails, nil},
+	{"site_empty", joinDetails, nil},
+	{topic: "told:membership"},
+	{"disconnected", nil, quorumSymptoms},
+	{topic: "not_restored"},
+	{topic: "site_alone"},
+	{topic: "all_empty"},
+	{topic: "sealed"},
+	{"left_behind", []string{"superseded", "unfenced", "unmerged", "bearing"},
+		[]string{"former_address", "told:schedule_held", "switching"}},
+	{topic: "superseded"},
+	{topic: "quarantined"},
+	{"unreachable", []string{"bearing"}, []string{"unheard"}},
+	{"unwell", []string{"bearing"}, []string{"unheard"}},
+	{"needed", []string{"bearing"}, []string{"unheard"}},
+	{"no_vote", []string{"bearing"}, nil},
+	{"joining", []string{"bearing"}, nil},
+	{topic: "unmerged"},
+	{topic: ""},
+	// A release resumes deletions, so every other problem comes first.
+	{"told:schedule_held", []string{"backup_held"}, nil},
+	{topic: "backup_held"},
+	{topic: connectionsFull},
+	{topic: "audit_missed"},
+	{topic: "audit_lost"},
+}
+
+// topic says what a finding is about. It is finer than the check, whose names must stay as they are.
+func (r *Report) topic(f kms.Finding) string { return cmp.Or(r.topics[f.Text], f.Check) }
+
+func (r *Report) setLastTopic(topic string) {
+	if r.topics == nil {
+		r.topics = map[string]string{}
+	}
+	r.topics[r.Findings[len(r.Findings)-1].Text] = topic
+}
+
+// Causes reduces findings to one for each cause. The first is the operator's next step.
+func (r *Report) Causes(findings []kms.Finding) (all []kms.Finding) {
+	rank := func(f kms.Finding) int {
+		if i := slices.IndexFunc(causes, func(c cause) bool { return c.topic == r.topic(f) }); i >= 0 {
+			return i
+		}
+		return slices.IndexFunc(causes, func(c cause) bool { return c.topic == "" })
+	}
+	rest := slices.Clone(findings)
+	slices.SortStableFunc(rest, func(a, b kms.Finding) int { return rank(a) - rank(b) })
+	for len(rest) > 0 {
+		first, c := rest[0], causes[rank(rest[0])]
+		var texts []string
+		rest = slices.DeleteFunc(rest, func(f kms.Finding) bool {
+			topic := r.topic(f)
+			if topic == r.topic(first) && f.Advice == first.Advice || slices.Contains(c.details, topic) {
+				texts = append(texts, f.Text)
+				return true
+			}
+			return slices.Contains(c.symptoms, topic)
+		})
+		first.Text = joinTexts(texts)
+		all = append(all, first)
+	}
+	return all
+}
+
+// joinTexts joins the texts of findings, and gives a message that several nodes report only once.
+func joinTexts(texts []string) string {
+	var messages []string
+	nodes := map[string][]string{}
+	for _, text := range texts {
+		if node, message, ok := strings.Cut(text, ": "); ok && !strings.Contains(node, " ") {
+			text, nodes[message] = message, append(nodes[message], node)
+		}
+		if !slices.Contains(messages, text) {
+			messages = append(messages, text)
+		}
+	}
+	for i, message := range messages {
+		if names := nodes[message]; names != nil {
+			messages[i] = strings.Join(names, ", ") + ": " + message
+		}
+	}
+	return strings.Join(messages, "; ")
+}

@@ -1,0 +1,87 @@
+package status
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// A notice is a reminder that precedes a problem, for operators who look only now and then.
+const (
+	diskNotice        = "space_notice"
+	certificateNotice = "certificate_notice"
+	kmipNotice        = "kmip_client_notice"
+
+	diskNoticeDays     = 30
+	diskProblemDays    = 7
+	certificateWarning = 90 * day
+	certificateProblem = 30 * day
+	longValidity       = 367 * day // more than a leap year with a backdated start
+)
+
+func isNotice(f kms.Finding) bool {
+	return f.Check == diskNotice || f.Check == certificateNotice || f.Check == kmipNotice
+}
+
+// needsNotice is false for short-lived certificates, which a program usually renews shortly before they expire.
+func needsNotice(unixStart float64, end, now time.Time) bool {
+	left := end.Sub(now)
+	return left >= certificateProblem && left <= certificateWarning &&
+		end.Sub(time.Unix(int64(unixStart), 0)) >= longValidity
+}
+
+func (r *Report) judgeNotices(n *Reported, now time.Time) {
+	s, name := n.Sample, n.Health.Name
+	s.Each("lockstep_disk_sustained_remaining_seconds", func(m *dto.Metric) {
+		days, dir := Number(m)/day.Seconds(), Label(m, "directory")
+		reported := s.Sum("lockstep_disk_remaining_seconds", "directory", dir) < diskProblemDays*day.Seconds()
+		if days <= diskNoticeDays && !reported {
+			r.Warn(diskNotice, "%s: the disk of the %s directory will be full in about %s", name, dir,
+				countOf(days, "day"))
+		}
+	})
+	s.Each("lockstep_certificate_not_before_timestamp_seconds", func(m *dto.Metric) {
+		which := Label(m, "certificate")
+		end := time.Unix(int64(s.Sum("lockstep_certificate_not_after_timestamp_seconds", "certificate", which)), 0)
+		if needsNotice(Number(m), end, now) {
+			r.Warn(certificateNotice, "%s: the %s certificate expires on %s", name, which,
+				end.UTC().Format(time.DateOnly))
+		}
+	})
+}
+
+// JudgeCollected takes the findings about disks and certificates from the cluster status, for the nodes whose metrics
+// the caller could not read. They are all reminders, so that a script without a metrics token keeps its exit status.
+// Call it after Judge.
+func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
+	before := Report{Nodes: r.Nodes}
+	before.SkipNodes((*Reported).gap)
+	r.Unchecked = slices.DeleteFunc(r.Unchecked, func(s string) bool { return slices.Contains(before.Unchecked, s) })
+	measured := map[string]bool{}
+	for _, n := range r.Nodes {
+		for i, s := range a.Nodes {
+			if n.Health == nil || n.Health.Name != s.Member.Name {
+				continue
+			}
+			measured[n.Health.Name] = n.Sample != nil
+			if n.Sample == nil && s.Reported {
+				n.Collected = &a.Nodes[i]
+			}
+		}
+	}
+	r.SkipNodes((*Reported).gap)
+	for _, f := range a.Findings {
+		if f.Check == "space" {
+			f.Check = diskNotice
+		} else if f.Advice == Advice["certificate"] { // Its check may be "told".
+			f.Check = certificateNotice
+		}
+		if node, _, _ := strings.Cut(f.Text, ": "); isNotice(f) && !measured[node] {
+			r.warnOnce(f.Check, f.Text)
+		}
+	}
+}
