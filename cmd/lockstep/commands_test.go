@@ -359,7 +359,8 @@ func (tt *commandTest) run(t *testing.T) {
 	if strings.HasPrefix(stderr, "\nResource: ") { // The summary of a key's report.
 		stderr = ""
 	}
-	if tt.op == kms.OpDeleteUser && strings.Contains(stderr, "access suspend user/ann --deleted") {
+	if tt.op == kms.OpDeleteUser && strings.Contains(stderr, "access suspend user/ann --deleted") ||
+		strings.HasPrefix(tt.args, "secret destroy") && strings.Contains(stderr, "merge FILE --secret") {
 		stderr = ""
 	}
 	if code != 0 || stderr != "" || !strings.Contains(stdout, tt.table) {

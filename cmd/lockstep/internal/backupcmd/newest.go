@@ -84,12 +84,8 @@ func groupBackups(files []store.File) (all []backupSeries) {
 // newestBackupIn returns the newest scheduled backup in a store, with notes about the backups that it skipped. It
 // returns an error if the choice is ambiguous: the store has backups of several clusters, or of two copies of one
 // cluster that ran at the same time.
-func newestBackupIn(ctx context.Context, p store.Store, at string, now time.Time) (
+func newestBackupIn(ctx context.Context, p store.Store, at string, files []store.File, now time.Time) (
 	n archive.Name, notes []string, err error) {
-	files, err := p.List(ctx)
-	if err != nil {
-		return n, nil, err
-	}
 	all := groupBackups(files)
 	if len(all) == 0 {
 		return n, nil, fmt.Errorf("%s %w: %s", at, errNoScheduledBackup, suggestBackupSources(at, files))

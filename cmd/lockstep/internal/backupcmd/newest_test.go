@@ -83,7 +83,11 @@ func TestNewestOfAPlace(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		n, _, err := newestBackupIn(t.Context(), dir, dir.Path, now)
+		files, err := dir.List(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, _, err := newestBackupIn(t.Context(), dir, dir.Path, files, now)
 		said := n.String()
 		if err != nil {
 			said = err.Error()

@@ -111,13 +111,20 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 	if err != nil {
 		return nil, "", err
 	}
-	name, notes, err := newestBackupIn(ctx, p, at, time.Now())
+	files, err := p.List(ctx)
 	if err != nil {
 		return nil, "", err
 	}
-	// Print notes only to a terminal. Scripts expect at most one line on standard error, and only after a failure.
+	name, notes, err := newestBackupIn(ctx, p, at, files, time.Now())
+	if err != nil {
+		return nil, "", err
+	}
+	// Print these notes only to a terminal, because scripts expect silence on standard error when all is well.
 	if len(notes) > 0 && isTerminal(a.Err) {
 		fmt.Fprintln(a.Err, strings.Join(notes, "\n"))
+	}
+	if chosen, err := manifestOf(ctx, p, name.String()); err == nil { // The caller reports a damaged backup.
+		a.sayNewerBackups(ctx, p, at, files, chosen)
 	}
 	c, err = p.Open(ctx, name.String())
 	return c, store.Join(at, name.String()), err

@@ -52,8 +52,8 @@ func Recover(app *cli.App) *cobra.Command {
 		Long: `Turns a stopped node's data directory into a single-node cluster, with all the keys it contains. Use
 this only when a majority of the nodes have permanently lost their disks. If a majority of the data directories still
 exist, restart the nodes with those directories instead, which loses no data. If a node still runs or can be started,
-use 'lockstep operator failover' instead. If your nodes are assigned to sites, the equivalent is
-'lockstep operator site failover'.
+use 'lockstep operator failover --unseal' instead. If your nodes are assigned to sites, the equivalent is
+'lockstep operator site failover SITE --unseal'.
 
   1. Stop all nodes. Move every data directory away and keep it. Do not delete any of them.
   2. Find the directory with the latest state by passing all the directories to this command with --dry-run.

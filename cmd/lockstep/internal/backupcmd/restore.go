@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,10 +35,11 @@ func (a commands) snapshotRestore() *cobra.Command {
 		Use: "restore FILE [SHARE...]", Short: "Replace the cluster's state with a backup", Args: cli.AtLeast("FILE"),
 		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run 'init' first). Enter
 the threshold number of key shares at hidden prompts or on standard input. Use the shares that were valid when the
-backup was taken. The command verifies the entire backup, then replaces the state on all nodes at once. Afterwards,
-unseal the nodes with the same shares.
+backup was taken. The command verifies the entire backup, then replaces the state on all nodes at once. That seals
+the nodes. With --unseal, the command unseals them with the same shares.
 
-Every change since the backup is undone. The command lists what would be lost and what would come back. It also
+Every change since the backup is undone. The command lists what would be lost and what would come back. On a
+terminal, it asks before it rolls back an initialized cluster, even if both lists are empty. It also
 prints where it saved the previous state. To get a key back without undoing anything, use 'lockstep operator snapshot
 merge' instead.
 
@@ -51,7 +53,7 @@ After a restore, rotations and deletions are paused until you run 'lockstep oper
 If the cluster is fresh and you do not run the command on the node itself, pass the value of the node's init_token
 setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 		Example: `  lockstep operator snapshot restore lockstep.backup --drill < shares.txt
-  lockstep operator snapshot restore lockstep.backup`,
+  lockstep operator snapshot restore lockstep.backup --unseal`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.InitToken = kms.SensitiveString(a.FlagOrEnv(string(r.InitToken), "LOCKSTEP_INIT_TOKEN", ""))
 			c, err := a.Connect()
@@ -83,7 +85,9 @@ setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 				meta = &client.Meta{} // A drill leaves nothing to wait for.
 			}
 			a.sayWhoIsBehind(meta)
-			err = a.Print(cli.WithAwaited(answer, meta), func(w io.Writer) { printRestoreResult(w, answer, meta) })
+			unsealed := answer.Restored && g.Unseal(cmd.Context(), meta.Addr, r.KeyShares)
+			err = a.Print(cli.WithAwaited(answer, meta),
+				func(w io.Writer) { printRestoreResult(w, answer, meta, unsealed) })
 			if err == nil && !answer.Restored && answer.Unreadable > 0 {
 				return fmt.Errorf("%s in the backup cannot be decrypted: keep the earlier backups, and test them "+
 					"with --drill",
@@ -98,7 +102,7 @@ setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 	f.BoolVar(&r.EndTokens, "end-tokens", false, "revoke the backup's Vault tokens, so that clients must log in again")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, even if data would be lost")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
-	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
+	return g.AddUnsealFlag(g.AddFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot")))
 }
 
 // sayWhoIsBehind only warns, because a script that took this for a failure would restore a second time.
@@ -110,7 +114,7 @@ func (a commands) sayWhoIsBehind(meta *client.Meta) {
 	}
 }
 
-func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, meta *client.Meta) {
+func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, meta *client.Meta, unsealed bool) {
 	state := "nothing was changed: the backup is intact, and these shares decrypt it"
 	if answer.Unreadable > 0 {
 		state = "nothing was changed: these shares decrypt only part of the backup"
@@ -120,6 +124,11 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 	}
 	if meta.Awaiting != nil {
 		state = "restored, and the reachable nodes are sealed"
+	}
+	next := "unseal with the backup's shares, then resume rotations and deletions:\n" +
+		"  lockstep operator unseal --cluster"
+	if unsealed {
+		state, next = "restored and unsealed", "resume rotations and deletions:"
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "KEYS", fmt.Sprint(answer.Keys), "RESULT", state)
 	if answer.Unreadable > 0 {
@@ -134,14 +143,13 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 	if !answer.Restored {
 		return
 	}
-	fmt.Fprint(w, "\nNext, unseal with the backup's shares, then resume rotations and deletions:\n"+
-		"  lockstep operator unseal --cluster\n  lockstep operator snapshot release\n"+
+	fmt.Fprint(w, "\nNext, "+next+"\n  lockstep operator snapshot release\n"+
 		"If you still have newer data to merge, add --hold-deletions to 'release'.\n")
 	if answer.PreviousState == "" {
 		return
 	}
 	fmt.Fprintf(w, "\nThe state before the restore is saved on %s until %s.\n"+
-		"Decrypting that file requires the key shares from before the restore. After you\nunseal the cluster, you "+
+		"Decrypting that file requires the key shares from before the restore. On the\nunsealed cluster, you "+
 		"can restore the file to undo everything, or merge the\nfile to get its keys and secrets back:\n"+
 		"  lockstep operator snapshot merge %s\n",
 		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly),
@@ -176,15 +184,20 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		return nil, err
 	}
 	discard := func(cause error) error {
+		if r.Drill {
+			return cause
+		}
 		r.Drill = true // A drill (a dry run) makes the cluster discard the uploaded backup.
 		_, err := c.RestoreSnapshot(ctx, r, wait...)
 		return errors.Join(cause, err)
 	}
-	nothing := strings.Repeat("0", 32)
 	if a.CanAsk() {
-		r.Agreed = nothing // The cluster then lists revived tokens instead of ending all tokens.
+		r.Agreed = strings.Repeat("0", 32) // The cluster then lists revived tokens instead of ending all tokens.
 	}
-	for {
+	// A cluster that lists no difference restores at once, so only a drill leaves room for the question.
+	preview := a.CanAsk() && !r.Revive && !r.Drill && a.mayBeInitialized(ctx)
+	r.Drill = r.Drill || preview
+	for confirmed := false; ; confirmed = true {
 		done := a.PrintIfSlow("The cluster is verifying every record of the backup.")
 		call, stop := signal.NotifyContext(ctx, os.Interrupt)
 		answer, err = c.RestoreSnapshot(call, r, wait...)
@@ -201,22 +214,45 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		if kms.CodeOf(err) == kms.CodeApprovalRequired {
 			return nil, discard(err)
 		}
-		if err != nil || answer.Restored || r.Drill {
+		if err != nil || answer.Restored || r.Drill && !preview {
 			return answer, err
 		}
 		warning := "This saves the current state, replaces it, and seals every node.\n"
-		if r.Agreed != "" && r.Agreed != nothing {
+		if confirmed {
 			warning = "The list has changed since you confirmed it. On a busy cluster, use --yes.\n" + warning
 		}
-		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, warning, "restore")
-		if agreed {
-			// The user confirmed exactly this list of differences. If the cluster has changed meanwhile, it returns a
-			// new list and the loop asks again.
-			r.Agreed = answer.List
-			continue
+		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRollback(w, answer) }, warning, "restore")
+		if !agreed {
+			return nil, discard(cmp.Or(err, errNotConfirmed(answer)))
 		}
-		return nil, discard(cmp.Or(err, errNotConfirmed(answer)))
+		// The user confirmed exactly this list of differences. If the cluster has changed meanwhile, it returns a new
+		// list and the loop asks again.
+		r.Agreed = cmp.Or(answer.List, r.Agreed)
+		if preview { // The drill has discarded the upload.
+			preview, r.Drill = false, false
+			if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
+				return nil, err
+			}
+		}
 	}
+}
+
+// mayBeInitialized is false only if every address says that it has no keys. Any of them may receive the restore.
+func (a commands) mayBeInitialized(ctx context.Context) bool {
+	return slices.ContainsFunc(cli.AskEach(ctx, a.App, a.Addrs(), (*client.Client).Health),
+		func(h *client.Health) bool { return h == nil || h.Initialized })
+}
+
+// printRollback prints what the user is asked to confirm.
+func printRollback(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
+	for _, note := range answer.Notes {
+		fmt.Fprintf(w, "\nNOTE  %s\n", strings.Join(cli.Wrap(cli.Cell(note), 74), "\n      "))
+	}
+	if answer.Unreadable > 0 {
+		fmt.Fprintf(w, "\n%s in the backup cannot be decrypted.\n", text.Count(answer.Unreadable, "record"))
+	}
+	printRestoreDifferences(w, answer)
+	fmt.Fprintf(w, "\nEvery change since %s is undone, even if it is not listed.\n", answer.At.Format(time.RFC3339))
 }
 
 var errRestoreInterrupted = errors.New("interrupted. If 'lockstep status' shows sealed nodes, the backup was " +
@@ -237,7 +273,7 @@ func errNotConfirmed(answer *ceremony.RestoreSnapshotAnswer) error {
 			answer.Others)+")")
 	}
 	return fmt.Errorf("nothing was changed: %s; use --drill to preview or --yes to confirm",
-		strings.Join(why, ", and "))
+		cmp.Or(strings.Join(why, ", and "), "the restore would undo every change since the backup"))
 }
 
 // uploadBackup uploads the state in a backup to the cluster, a few parts at a time. It returns the number of parts, and

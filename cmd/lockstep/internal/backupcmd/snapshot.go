@@ -30,7 +30,8 @@ Keep both the snapshot and those shares, in separate places: the snapshot is use
 
 FILE may also be a pipe, a hyphen (-) for standard input or output, or s3://BUCKET/PREFIX/FILE. The S3 endpoint and
 credentials come from the standard AWS environment variables. Commands that read a backup also accept a directory or
-s3://BUCKET/PREFIX, and use the newest scheduled backup there. If the backups come from several clusters, or from
+s3://BUCKET/PREFIX, and use the newest scheduled backup there. They warn you if a manual backup there is newer.
+If the backups come from several clusters, or from
 diverged copies of one cluster, the command lists the newest backup of each cluster or copy for you to choose from.`,
 		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotMerge(),
 		a.snapshotRelease())

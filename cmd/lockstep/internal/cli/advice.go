@@ -91,7 +91,7 @@ func (a *App) aimingFlags(cmd *cobra.Command, words []string) (flags string) {
 	return flags
 }
 
-// aimedError is an error whose advice has passed through Aim.
+// aimedError is an error whose advice was rewritten.
 type aimedError struct {
 	error
 	text string

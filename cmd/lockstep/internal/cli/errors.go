@@ -39,7 +39,7 @@ func IsUsageError(err error) bool {
 // WithAdvice adds advice to errors that come from a wrong setting, such as a missing CA certificate or identity. It
 // also aims the commands that any error suggests.
 func (a *App) WithAdvice(err error) error {
-	if err = a.explain(err); err == nil {
+	if err = a.explain(a.explainEmptyNode(err)); err == nil {
 		return nil
 	}
 	return aimedError{err, a.Aim(err.Error())}

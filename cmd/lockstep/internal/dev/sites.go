@@ -153,8 +153,7 @@ func (d *cluster) wayBack(nodes []int) string {
 	return fmt.Sprintf(`A failover left %[1]s behind. %[2]s no requests.
 To fail back:
 
-  %[3]s%[4]s operator site rejoin %[5]s --yes
-  %[3]s%[4]s operator unseal --cluster
+  %[3]s%[4]s operator site rejoin %[5]s --unseal --yes
   %[4]s operator site switchover %[5]s`,
 		nodeNames(nodes), text.Plural(len(nodes), "It serves", "They serve"), sharesPipe, self, site)
 }
@@ -225,7 +224,7 @@ Let site %[3]s serve alone for a day, and stop site %[2]s:
 
 Fail over. When site %[2]s returns, the last command prints the failback steps:
 
-  %[6]s%[1]s operator site failover %[3]s --yes
+  %[6]s%[1]s operator site failover %[3]s --unseal --yes
   %[5]s
 
 `, self, first, second, kill, restart, sharesPipe)

@@ -33,6 +33,8 @@ type Collector struct {
 	*cli.App
 	Collect   bool // the flag --collect
 	preview   bool
+	unseal    bool
+	unlisted  bool  // the cluster refused to list its members; asking again could trigger a back-off
 	Yes       *bool // the command's --yes flag; nil if it has none
 	hasTicket bool  // whether the cluster has collected enough shares and returned a ticket in their place
 }
@@ -49,6 +51,10 @@ func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		g.Collect = g.Collect || g.preview
+		if g.Collect && g.unseal {
+			return cli.UsageErrorf("--unseal needs all the shares, so it cannot be used with --collect or --preview: " +
+				"omit it, and have each holder run 'lockstep operator unseal --cluster' afterwards")
+		}
 		err := run(cmd, args)
 		switch {
 		case errors.Is(err, errMoreSharesNeeded):

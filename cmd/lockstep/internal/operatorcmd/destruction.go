@@ -211,7 +211,7 @@ backup from after the deletion: 'lockstep operator snapshot verify FILE'.`},
 last copy of other keys. To check, run
 'lockstep operator snapshot merge FILE --dry-run'.`},
 	{string(ceremony.CopyFormerState), `A former state (a node's data from before it rejoined) is removed 30 days after
-it is merged. To merge it, run 'lockstep operator site rejoin SITE'.`},
+it is merged. To merge it, run 'lockstep operator site rejoin SITE --unseal'.`},
 	{string(ceremony.KeyringPresent), `'lockstep operator rekey' replaces the keyring's keys. A week later, data that
 the old keys encrypted can be decrypted only with an older copy of the keyring.`},
 	{string(ceremony.KeyringGone), `Older logs, snapshots and backups still contain the old keyring keys.`},

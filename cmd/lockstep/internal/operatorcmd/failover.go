@@ -42,7 +42,7 @@ a leader.
 After the failover, the cluster lacks any changes that had not been replicated to SITE, including revocations. The
 command shows the time range of the changes that may be missing. Nodes that do not participate
 in the failover are reported as "left behind". Keep their data directories, so that you can recover the missing
-changes later with 'lockstep operator site rejoin'.`
+changes later with 'lockstep operator site rejoin SITE --unseal'.`
 
 func (a commands) siteFailover(help string) *cobra.Command {
 	f := &failoverCommand{}
@@ -53,7 +53,7 @@ func (a commands) siteFailover(help string) *cobra.Command {
 		Long: help + `
 
 --drill checks the shares and shows what would happen, even on a healthy cluster.`,
-		Example: "  lockstep operator site failover b --drill\n  lockstep operator site failover b",
+		Example: "  lockstep operator site failover b --drill\n  lockstep operator site failover b --unseal",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.site = args[0]; cli.HasShare(f.site) {
 				return cli.UsageErrorf("SITE must come before the shares: specify the site to fail over to")
@@ -63,16 +63,17 @@ func (a commands) siteFailover(help string) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&f.drill, "drill", false, "check the shares and show what would happen; change nothing")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
-	f.AddFlags(cli.Calls(cmd, "FailoverSite", "Health"))
+	f.AddUnsealFlag(f.AddFlags(cli.Calls(cmd, "FailoverSite", "Health")))
 	cmd.Long = strings.Replace(cmd.Long, keyshares.AtAnyNode, "at the same\nnode", 1)
 	return cmd
 }
 
 func (f *failoverCommand) run(ctx context.Context, shares []string) error {
-	c, err := f.connectToSurvivor(ctx)
+	survivor, err := f.findSurvivor(ctx)
 	if err != nil {
 		return err
 	}
+	c := survivor.client
 	q := ceremony.FailoverRequest{Site: f.site, Drill: true}
 	if q.KeyShares, err = f.readThreshold(ctx, c, shares); err != nil {
 		return err
@@ -103,12 +104,16 @@ func (f *failoverCommand) run(ctx context.Context, shares []string) error {
 	} else if err != nil {
 		return err
 	}
+	if f.Unseal(ctx, survivor.addr, q.KeyShares) {
+		done.Sealed = nil
+	}
 	return f.Print(done, func(w io.Writer) { f.printDone(w, done) })
 }
 
 // probedNode is a node that has responded to a health check.
 type probedNode struct {
 	*wire.HealthAnswer
+	addr   string
 	client *client.Client
 }
 
@@ -119,6 +124,7 @@ func (f *failoverCommand) probe(ctx context.Context, addrs []string) ([]probedNo
 	nodes, errs := make([]probedNode, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
+		nodes[i].addr = addr
 		if nodes[i].client, errs[i] = f.ConnectTo([]string{addr}); errs[i] == nil {
 			wg.Go(func() { nodes[i].HealthAnswer, errs[i] = nodes[i].client.Health(ctx) })
 		}
@@ -136,8 +142,8 @@ func (f *failoverCommand) probe(ctx context.Context, addrs []string) ([]probedNo
 	return nodes, nil
 }
 
-// connectToSurvivor prefers a sound node of the site. Any other node can still say why a failover is not possible.
-func (f *failoverCommand) connectToSurvivor(ctx context.Context) (*client.Client, error) {
+// findSurvivor prefers a sound node of the site. Any other node can still say why a failover is not possible.
+func (f *failoverCommand) findSurvivor(ctx context.Context) (*probedNode, error) {
 	nodes, err := f.probe(ctx, f.Addrs())
 	if err != nil {
 		return nil, err
@@ -146,7 +152,7 @@ func (f *failoverCommand) connectToSurvivor(ctx context.Context) (*client.Client
 		return n.Site == sitename.Stored(f.site) && n.Initialized &&
 			!slices.Contains([]string{"quarantined", "disk", "stopping", string(kms.CodeAuditBlocked)}, n.Reason)
 	})
-	return nodes[max(i, 0)].client, nil
+	return &nodes[max(i, 0)], nil
 }
 
 // leaderInSight returns a refusal if this machine reaches a node that has a leader, although the survivors reach none.
@@ -256,6 +262,17 @@ func (f *failoverCommand) printDrill(w io.Writer, a *ceremony.FailoverAnswer) {
 		cli.Row(w, "REFUSED NOW", cli.Advice(w, a.Refusal))
 	}
 	fmt.Fprint(w, "\nThis was a drill: the shares are valid, and nothing was changed.\n")
+	if a.Refusal != "" {
+		return
+	}
+	command, flag := "failover", "--unseal"
+	if f.site != sitename.None {
+		command = "site failover " + f.site
+	}
+	if f.Collect {
+		flag = "--collect"
+	}
+	fmt.Fprintf(w, "If the nodes left behind are down, fail over with:\n  lockstep operator %s %s\n", command, flag)
 }
 
 func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {

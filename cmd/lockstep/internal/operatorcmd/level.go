@@ -85,7 +85,7 @@ func (a commands) levelsOfNodes(ctx context.Context, c *client.Client) []*kms.Le
 	}
 	slices.Sort(addrs)
 	addrs = slices.Compact(addrs)
-	return askEach(ctx, a, addrs, func(c *client.Client, ctx context.Context) (*kms.LevelAnswer, error) {
+	return cli.AskEach(ctx, a.App, addrs, func(c *client.Client, ctx context.Context) (*kms.LevelAnswer, error) {
 		h, err := c.Health(ctx)
 		if err != nil {
 			return nil, err

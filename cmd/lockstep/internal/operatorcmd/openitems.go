@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -40,7 +41,7 @@ The LockstepOperator policy does not allow this command.`),
 			(*client.Client).DismissOpenItems,
 			`Closes open items without applying them. An open item is a change that was not merged automatically when
 nodes rejoined after a failover or recovery. If you dismiss an item that revokes access, that access remains
-allowed.`), "DismissOpenItems", "ListOpenItems"))
+allowed.`), "DismissOpenItems", "ListOpenItems", "ListSites"))
 }
 
 func (a commands) openItemList() *cobra.Command {
@@ -89,6 +90,9 @@ func (a commands) openItemClose(verb, short string, method closeMethod, help str
 			if err == nil && len(done.Failed) > 0 {
 				err = fmt.Errorf("could not %s %s", verb, text.Count(len(done.Failed), "item"))
 			}
+			if err == nil && verb == "dismiss" && len(done.Closed) > 0 && a.remarkUnmerged(cmd.Context(), c) != nil {
+				a.Remark("Could not check whether any node still has unmerged data: see 'lockstep doctor'.")
+			}
 			return errors.Join(err, a.PrintChanged(done, meta, func(w io.Writer) {
 				for _, item := range done.Closed {
 					fmt.Fprintf(w, "- %s\n", cli.Cell(item.ID+" "+item.What+" "+item.Name))
@@ -107,6 +111,34 @@ func (a commands) openItemClose(verb, short string, method closeMethod, help str
 	cmd.Flags().BoolVar(&all, "all", false, verb+" all items, after listing them and asking for confirmation")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return a.WriteFlags(cmd)
+}
+
+// remarkUnmerged says how to finish a rejoin once no open item is left. Dismissing an item abandons no node's data.
+func (a commands) remarkUnmerged(ctx context.Context, c *client.Client) error {
+	open, err := c.ListOpenItems(ctx, &ceremony.ListOpenItemsRequest{})
+	if err != nil || len(open.Items) > 0 {
+		return err
+	}
+	all, err := c.ListSites(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range all.Sites {
+		if len(s.Unmerged) == 0 {
+			continue
+		}
+		rejoin := sitename.Rejoin(s.Name) + " --unseal"
+		a.Remark("No open item is left, but the old data of " + strings.Join(s.Unmerged, ", ") + " is not " +
+			"completely merged. Giving it up loses every key, secret version and revocation that exists only there, " +
+			"including those that you dismissed. The saved states are then deleted after 30 days.")
+		if len(s.LeftBehind) > 0 {
+			a.Remark("The data of " + strings.Join(s.LeftBehind, ", ") + " may never have been read. Unless the " +
+				"disks are lost, first start those nodes and run '" + rejoin + "'.")
+		}
+		a.Remark("To list the unmerged data, and give it up after a confirmation, run '" + rejoin + " --give-up " +
+			strings.Join(s.Unmerged, ",") + "'.")
+	}
+	return nil
 }
 
 // confirmAllItems returns the IDs that --all stands for. Consent does not extend to items that are recorded later.

@@ -3,13 +3,10 @@
 package operatorcmd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -35,22 +32,6 @@ command acts on the first sealed node in --addr. With --cluster, unseal and seal
 		statuscmd.ReportCommand(a.App), backupcmd.Snapshot(app), a.operatorRootKey(),
 		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
 		a.operatorFailover(), a.operatorRejoin(), a.operatorOpenItem(), backupcmd.Fsck(app), backupcmd.Recover(app))))
-}
-
-// askEach asks all addresses at once, without credentials. An address that fails to answer soon has a nil result.
-func askEach[Answer any](ctx context.Context, a commands, addrs []string,
-	ask func(*client.Client, context.Context) (*Answer, error)) []*Answer {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	answers := make([]*Answer, len(addrs))
-	var wg sync.WaitGroup
-	for i, addr := range addrs {
-		if c, err := a.ConnectAnonymously(addr); err == nil {
-			wg.Go(func() { answers[i], _ = ask(c, ctx) })
-		}
-	}
-	wg.Wait()
-	return answers
 }
 
 func printSealStatus(w io.Writer, s client.SealStatus) {

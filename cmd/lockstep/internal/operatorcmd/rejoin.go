@@ -47,7 +47,7 @@ Each returning node keeps a copy of its data from before the rejoin (its "former
 after you merge it, or 30 days after you abandon it with --give-up. Keys that exist only in an abandoned copy are
 then lost permanently.`,
 		Example: `  lockstep operator site rejoin a --dry-run
-  lockstep operator site rejoin a --yes < shares.txt`,
+  lockstep operator site rejoin a --unseal --yes < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
 			if err != nil {
@@ -79,8 +79,9 @@ then lost permanently.`,
 			if err != nil {
 				return err
 			}
+			unsealed := answer.Done && g.Unseal(ctx, meta.Addr, r.KeyShares)
 			advice := backupcmd.OpenItemAdvice(ctx, a.App, meta.Addr, answer.Merges...)
-			if err := a.Print(answer, func(w io.Writer) { printRejoin(w, answer, advice) }); err != nil {
+			if err := a.Print(answer, func(w io.Writer) { printRejoin(w, answer, advice, unsealed) }); err != nil {
 				return err
 			}
 			return checkRejoined(&r, answer)
@@ -90,7 +91,7 @@ then lost permanently.`,
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would change, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
 	f.StringSliceVar(&r.GiveUp, "give-up", nil, "abandon any data on this `NODE` that cannot be merged; repeatable")
-	return g.AddFlags(cli.Calls(cmd, "RejoinSite"))
+	return g.AddUnsealFlag(g.AddFlags(cli.Calls(cmd, "RejoinSite")))
 }
 
 // rejoin asks for the rejoin, and again once the user has agreed to its changes.
@@ -176,7 +177,7 @@ func atOldSite(all []ceremony.Difference) []ceremony.Difference {
 	return all
 }
 
-func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer, advice string) {
+func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer, advice string, unsealed bool) {
 	printRejoinChanges(w, answer)
 	if !answer.Done {
 		fmt.Fprint(w, "\nNothing was changed.\n")
@@ -189,10 +190,11 @@ func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer, advice string) 
 				"  lockstep operator remove %[1]s\n", cli.Cell(name))
 		}
 	}
-	if len(answer.Joined) > 0 && answer.Site == sitename.None {
+	if len(answer.Joined) > 0 && !unsealed {
 		fmt.Fprint(w, "\nTo unseal the sealed nodes:\n  lockstep operator unseal --cluster\n")
-	} else if len(answer.Joined) > 0 {
-		fmt.Fprintf(w, "\nTo unseal the sealed nodes and make them the voters:\n  lockstep operator unseal "+
-			"--cluster\n  lockstep operator site switchover %s\n", answer.Site)
+	}
+	if len(answer.Joined) > 0 && answer.Site != sitename.None {
+		fmt.Fprintf(w, "\nTo make the rejoined nodes the voters:\n  lockstep operator site switchover %s\n",
+			answer.Site)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -13,8 +14,6 @@ import (
 )
 
 // This file finds the sealed nodes among the addresses, so that a command about one node reaches the right one.
-
-const slowUnseal = "Waiting for the node. It decrypts every record after it receives the last share."
 
 // sealSurvey is what the addresses say of themselves.
 type sealSurvey struct {
@@ -25,7 +24,7 @@ type sealSurvey struct {
 
 func (a commands) surveySeals(ctx context.Context) (s sealSurvey) {
 	addrs := a.Addrs()
-	for i, h := range askEach(ctx, a, addrs, (*client.Client).Health) {
+	for i, h := range cli.AskEach(ctx, a.App, addrs, (*client.Client).Health) {
 		m := kms.Member{APIAddr: addrs[i], Sealed: h == nil || h.Sealed}
 		if h != nil {
 			m.Name = h.Name
@@ -66,8 +65,8 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 		return err
 	}
 	result := unsealResult{Node: s.target.Name}
-	done := a.PrintIfSlow(slowUnseal)
-	result.UnsealAnswer, err = submitShares(ctx, to, r, shares)
+	done := a.PrintIfSlow(keyshares.SlowUnseal)
+	result.UnsealAnswer, err = keyshares.Submit(ctx, to, r, shares)
 	done()
 	if err != nil {
 		return err

@@ -24,7 +24,7 @@ After the failover, the cluster lacks any changes that had not been replicated t
 revocations. The command shows the time range of the changes that may be missing. Nodes that do
 not participate in the failover are reported as "left behind". Keep their data directories, so that you can recover
 the missing changes later with
-'lockstep operator rejoin'.`), "Fail over to the surviving nodes after quorum is lost")
+'lockstep operator rejoin --unseal'.`), "Fail over to the surviving nodes after quorum is lost")
 }
 
 func (a commands) operatorRejoin() *cobra.Command {

@@ -15,7 +15,6 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // stillSealedWait is how long 'unseal --cluster' waits before it reports nodes as still sealed. The node that
@@ -54,13 +53,13 @@ receive every share, the command fails when you submit the last required share.`
 				}
 			}
 			var result unsealResult
-			done := a.PrintIfSlow(slowUnseal)
-			result.UnsealAnswer, err = submitShares(cmd.Context(), c, r, shares)
+			done := a.PrintIfSlow(keyshares.SlowUnseal)
+			result.UnsealAnswer, err = keyshares.Submit(cmd.Context(), c, r, shares)
 			// A node that has not joined yet takes no shares, but the others may be waiting for them.
 			for rest := addrs; kms.CodeOf(err) == kms.CodeNotInitialized && len(rest) > 1; {
 				rest = rest[1:]
 				if next, failed := a.ConnectTo(rest); failed == nil {
-					if answer, failed := submitShares(cmd.Context(), next, r, shares); !cli.IsTransient(failed) {
+					if answer, failed := keyshares.Submit(cmd.Context(), next, r, shares); !cli.IsTransient(failed) {
 						result.UnsealAnswer, err = answer, failed
 					}
 				}
@@ -143,49 +142,13 @@ func (a commands) checkSharesArrived(ctx context.Context, sealed []kms.Member) e
 	for _, m := range sealed {
 		addrs = append(addrs, m.APIAddr)
 	}
-	for i, s := range askEach(ctx, a, addrs, (*client.Client).SealStatus) {
+	for i, s := range cli.AskEach(ctx, a.App, addrs, (*client.Client).SealStatus) {
 		if s != nil && s.Initialized && s.Sealed && !s.Opening {
 			return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
 				sealed[i].Name, text.ShellWord(addrs[i]))
 		}
 	}
 	return nil
-}
-
-// submitShares sends shares to a node until the node is unsealed. With --cluster it always sends a full threshold of
-// shares, because the node passes them on to other nodes that may still be sealed.
-func submitShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
-	shares []kms.SensitiveString) (*client.UnsealAnswer, error) {
-	var answer *client.UnsealAnswer
-	for i, s := range shares {
-		r.Share = s
-		got, err := submitShare(ctx, c, r)
-		switch {
-		case err == nil:
-			answer = got
-		case !r.Cluster || kms.CodeOf(err) != kms.CodeShareDuplicate || i+1 == len(shares) && answer == nil:
-			return nil, err
-		}
-		if answer != nil && !answer.Sealed && (!r.Cluster || i+1 >= answer.Threshold) {
-			break
-		}
-	}
-	return answer, nil
-}
-
-// leaderContactWait is how long a share waits for a node that has just started.
-const leaderContactWait = 10 * time.Second
-
-// submitShare sends one share. A restarted node refuses shares until a leader has reached it, which takes a moment.
-func submitShare(ctx context.Context, c *client.Client, r client.UnsealRequest) (*client.UnsealAnswer, error) {
-	patience, cancel := context.WithTimeout(ctx, leaderContactWait)
-	defer cancel()
-	for {
-		answer, err := c.Unseal(ctx, r)
-		if kms.CodeOf(err) != kms.CodeUnavailable || !transport.Pause(patience, formationPollInterval) {
-			return answer, err
-		}
-	}
 }
 
 // stillSealedMembers returns the members that are still sealed after a few seconds, or nil if the caller may not list

@@ -66,7 +66,7 @@ func readFields(ctx context.Context, a *cli.App, names []string) (all []envfile.
 	for _, name := range names {
 		answer, err := c.GetSecret(ctx, &kms.GetSecretRequest{Name: name})
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+			return nil, fmt.Errorf("%s: %w", name, cli.WithSecretRecovery(err, name))
 		}
 		fields, err := envfile.Variables(answer.Value)
 		clear(answer.Value)

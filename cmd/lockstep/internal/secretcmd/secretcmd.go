@@ -31,8 +31,16 @@ func Command(app *cli.App) *cobra.Command {
 	return a.ClientFlags(cli.Group("secret", "Manage versioned secrets, such as database keys",
 		`A secret is a JSON object that is stored encrypted under a key. Each write adds
 a version. NAME is MOUNT/PATH, as Vault clients see it: kv/shop/db.`,
-		a.put(), a.get(), a.list(), a.describe(), a.update(), a.delete(), a.undelete(), a.destroy(), a.destroyAll(),
-		a.patch(), a.rollback(), allowcmd.Secrets(app), allowcmd.NotSecrets(app)))
+		a.put(), reading(a.get()), a.list(), reading(a.describe()), a.update(), a.delete(), reading(a.undelete()),
+		a.destroy(), a.destroyAll(), reading(a.patch()), reading(a.rollback()), allowcmd.Secrets(app),
+		allowcmd.NotSecrets(app)))
+}
+
+// reading makes a command that misses the secret NAME say how to recover it.
+func reading(cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return cli.WithSecretRecovery(run(cmd, args), args[0]) }
+	return cmd
 }
 
 func (a commands) put() *cobra.Command {
@@ -272,6 +280,7 @@ backups of that data. For a deletion that you can undo, use
 func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error) func([]string) error {
 	yes := cmd.Flags().Bool("yes", false, "do not ask for confirmation")
 	return func(args []string) error {
+		a.Remark(cli.SecretRecovery(args[0]) + ".") // It is printed only if the command succeeds.
 		if err := fill(args); err != nil || *yes {
 			return err
 		}

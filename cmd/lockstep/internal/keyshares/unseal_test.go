@@ -1,4 +1,4 @@
-package operatorcmd
+package keyshares
 
 import (
 	"fmt"
@@ -28,7 +28,7 @@ func TestUnsealWaitsForANodeThatHasJustStarted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := submitShares(t.Context(), c, client.UnsealRequest{}, []kms.SensitiveString{"share"})
+	answer, err := Submit(t.Context(), c, client.UnsealRequest{}, []kms.SensitiveString{"share"})
 	if err != nil || answer.Progress != 1 {
 		t.Errorf("%+v, %v", answer, err)
 	}
