@@ -88,6 +88,8 @@ var exceptions = map[string][]string{
 	"cmd/lockstep/internal/kmipcmd": {"api/kmip/ttlv"},
 	// These check the names of providers and the keys of holders before they ask for shares.
 	"cmd/lockstep/internal/operatorcmd": {"seal/provider", "seal/recipient"},
+	// This one checks a backup destination as a node will.
+	"cmd/lockstep/internal/setupcmd": {"server/backup/store"},
 }
 
 // A privilege is something that only a few places of the product may do. An auditor starts at these places.

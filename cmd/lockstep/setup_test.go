@@ -207,6 +207,12 @@ func TestSetupRefusesBeforeItWrites(t *testing.T) {
 		"a=*.h": "neither", "a=:8200": "neither", "a=h a=i": "two nodes", "a=h b=H": "same port",
 		"a=h b=h:8300": "same port", "a=localhost b=127.0.0.1": "same port", "a=h b=::1": "loopback",
 		"a=h --host i:1": "--host", "a=h -o yaml": "--output", "a=" + strings.Repeat("h", 250): "too long",
+		"a=h --backup-to b": "absolute", "a=h --backup-to /srv/../home/b": "cannot keep", "a=h --backup-to s3://": "form",
+		"a=h --backup-to /var/tmp": "cannot keep", "a=h --backup-to nfs://b": "not supported",
+		"a=h --backup-to /mnt/": "purpose", "a=h --backup-to /var/lib/lockstep/data/b": "purpose",
+		"a=::1 b=localhost --backup-to prod/b/data": "purpose", `a=h --backup-to /a"b`: "quotes",
+		"a=h --audit-retain-size 255MiB": "at least", "a=h --audit-retain-size 20G": "unit",
+		"a=h --audit-retain-size 8388608TiB": "unit",
 	} {
 		if said := setUp(t, 2, args); !strings.Contains(said, want) {
 			t.Errorf("%s: %s", args, said)
@@ -226,8 +232,8 @@ func TestSetupPrintsTheStepsOfThePage(t *testing.T) {
 	oneLine := regexp.MustCompile(`\\\n *`)
 	page := oneLine.ReplaceAllString(string(raw)+string(adding), "")
 	t.Chdir(t.TempDir())
-	said := setUp(t, 0, "kms1=kms1.example.com kms2=kms2.example.com kms3=kms3.example.com") +
-		setUp(t, 0, "kms4=kms4.example.com")
+	said := setUp(t, 0, "kms1=kms1.example.com kms2=kms2.example.com kms3=kms3.example.com "+
+		"--backup-to /mnt/backups/lockstep --audit-retain-size 20GiB") + setUp(t, 0, "kms4=kms4.example.com")
 	steps := regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(oneLine.ReplaceAllString(said, ""), -1)
 	for _, step := range steps {
 		first := regexp.MustCompile(`kms\d`).ReplaceAllString(step[1], "kms1")
@@ -235,7 +241,7 @@ func TestSetupPrintsTheStepsOfThePage(t *testing.T) {
 			t.Errorf("the page lacks %q", step[1])
 		}
 	}
-	if len(steps) < 15 {
+	if len(steps) < 19 {
 		t.Error(said)
 	}
 }

@@ -68,9 +68,9 @@ func (o *operator) await(command, text string, times int) {
 }
 
 func TestThreeHostsByThePage(t *testing.T) {
-	ten := blocks(t, installPage, "Set up the cluster", 5)
-	commands := strings.Split(strings.TrimSpace(strings.Join(ten, "")), "\n")
-	if n := len(slices.Compact(slices.Sorted(slices.Values(commands)))); n > 10 {
+	steps := blocks(t, installPage, "Set up the cluster", 5)
+	commands := strings.Split(strings.TrimSpace(strings.ReplaceAll(strings.Join(steps, ""), "\\\n", "")), "\n")
+	if n := len(slices.Compact(slices.Sorted(slices.Values(commands)))); n > 12 {
 		t.Fatalf("the page has %d different commands", n)
 	}
 	deb, shared := os.Getenv("LOCKSTEP_TEST_DEB"), t.TempDir()
@@ -81,30 +81,40 @@ func TestThreeHostsByThePage(t *testing.T) {
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(shared, "lockstep_test.deb"), content, 0o644))
 	check(t, os.Chmod(shared, 0o755))
+	check(t, os.Mkdir(filepath.Join(shared, "backups"), 0o755))
 	machines := bootAll(t, shared, "desk", "kms1", "kms2", "kms3", "kms4")
+	const mount = "mount --bind /srv /mnt/backups" // Each host has its own storage.
+	for _, m := range machines {
+		m.run("root", "", mount)
+	}
 	o := &operator{machine: machines["desk"]}
 	o.follow("cp /mnt/*.deb .", "")
-	install := func(name string) { o.follow(strings.ReplaceAll(ten[1], "kms1", name), "") }
+	install := func(name string) { o.follow(strings.ReplaceAll(steps[1], "kms1", name), "") }
 
 	began := time.Now()
-	o.follow(ten[0], "")
+	o.follow(steps[0], "")
 	for _, name := range []string{"kms1", "kms2", "kms3"} {
 		install(name)
 	}
-	printed := o.follow(ten[2], "")
+	printed := o.follow(steps[2], "")
 	o.shares = regexp.MustCompile(`lockstep1\w+`).FindAllString(printed, -1)
 	key := regexp.MustCompile(`ACCESS KEY ID +(\S+)\nSECRET ACCESS KEY +(\S+)`).FindStringSubmatch(printed)
 	if len(o.shares) != 5 || key == nil {
 		t.Fatal(printed)
 	}
-	o.unseal(ten[3])
-	export, save, _ := strings.Cut(ten[4], "\n")
+	o.unseal(steps[3])
+	export, save, _ := strings.Cut(steps[4], "\n")
 	o.exports = strings.Replace(strings.Replace(export, "...", key[1], 1), "...", key[2], 1) + "\n"
 	o.follow(save, "")
-	t.Logf("The ten commands took %s.", time.Since(began).Round(100*time.Millisecond))
+	t.Logf("The page's commands took %s.", time.Since(began).Round(100*time.Millisecond))
 
 	o.await("lockstep operator status --profile prod/operator", " unsealed ", 3)
 	o.await("lockstep operator snapshot verify first.backup", "VERIFIED", 1)
+	eventually(t, "the leader makes a scheduled backup", func() error {
+		_, err := o.try(user, "", `for n in 1 2 3; do
+			ssh kms$n.example.com sudo lockstep operator snapshot verify /mnt/backups/lockstep && exit; done`)
+		return err
+	})
 	o.await("ssh kms1.example.com 'sudo -u lockstep lockstep server --config /etc/lockstep/config.yaml --check'",
 		"is valid", 1)
 	if open := machines["kms1"].run("root", "", "find /etc/lockstep -perm /o=rwx,g=w"); open != "" {
@@ -112,7 +122,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 	}
 	// The doctor also judges the free space of the machine that runs the test, so its exit status is not checked.
 	said := o.follow(strings.TrimSpace(blocks(t, installPage, "Next steps", 1)[0])+" || true", "")
-	if !strings.Contains(said, "kms1, kms2, kms3: no backups") || strings.Contains(said, "not checked") {
+	if regexp.MustCompile("no backups|backup failed|not checked").MatchString(said) {
 		t.Errorf("the doctor says: %s", said)
 	}
 	o.follow("lockstep key create --alias alias/first; echo hello | lockstep encrypt alias/first > encrypted", "")
@@ -128,7 +138,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 ssh kms4.example.com
 sudo install lockstep /usr/local/bin
 sed s,/usr/bin/,/usr/local/bin/, lockstep.service | sudo tee /etc/systemd/system/lockstep.service > /dev/null`, "")
-	o.follow(strings.Replace(strings.ReplaceAll(ten[1], "kms1", "kms4"), "sudo apt install ./lockstep_*.deb\n",
+	o.follow(strings.Replace(strings.ReplaceAll(steps[1], "kms1", "kms4"), "sudo apt install ./lockstep_*.deb\n",
 		blocks(t, installPage, "Without the package", 1)[0], 1), "")
 	o.unseal(adding[1])
 	decrypts("kms4")
@@ -143,9 +153,12 @@ sed s,/usr/bin/,/usr/local/bin/, lockstep.service | sudo tee /etc/systemd/system
 	// A restart would seal the node, so it serves afterwards only if the package has left it running.
 	o.follow("ssh kms2.example.com\nsudo dpkg -i lockstep_*.deb", "")
 	decrypts("kms2")
-	o.follow("ssh kms2.example.com\nsudo systemctl restart lockstep", "")
+	// The node starts without its backup storage, and can write to it once it is mounted.
+	o.follow("ssh kms2.example.com\nsudo umount /mnt/backups; sudo systemctl restart lockstep", "")
 	o.await("lockstep operator status", " sealed ", 1)
-	o.unseal(ten[3])
+	machines["kms2"].run("root", "", mount+`
+		nsenter --mount --target $(systemctl show --property MainPID --value lockstep) touch /mnt/backups/lockstep/x`)
+	o.unseal(steps[3])
 	decrypts("kms2")
 	o.follow("ssh kms3.example.com\nsudo dpkg --purge lockstep", "")
 	machines["kms3"].run("root", "", "ls /var/lib/lockstep/data/* /etc/lockstep/*-key.pem")

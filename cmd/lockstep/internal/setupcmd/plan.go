@@ -28,6 +28,8 @@ const (
 	hostsPrefix    = "hosts-"    // followed by N.txt, for the values of a later run
 	addedPrefix    = "added-"    // followed by NAME.txt
 
+	upkeepFile = "settings-%d.yaml" // not a list: the values of --backup-to and --audit-retain-size
+
 	maxListBytes = 128 << 10
 )
 
@@ -43,6 +45,9 @@ type plan struct {
 	newHosts []string // those of them that the operator's folder does not list yet
 	profile  *profile.Profile
 	ca       *transport.CA // nil if no folder is missing
+
+	upkeep        upkeep // for the folders that this run writes
+	newUpkeepFile string // "" if the operator's folder has those values already
 }
 
 func (p *plan) path(names ...string) string { return filepath.Join(p.dir, filepath.Join(names...)) }
@@ -247,8 +252,7 @@ func readNodes(file string) ([]node, error) {
 	return nodes, nil
 }
 
-// readList returns the words of a file, without its comments.
-func readList(file string) (words []string, err error) {
+func readText(file string) ([]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
@@ -265,9 +269,15 @@ func readList(file string) (words []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", file, err)
 	}
+	return content, nil
+}
+
+// readList returns the words of a file, without its comments.
+func readList(file string) (words []string, _ error) {
+	content, err := readText(file)
 	for line := range strings.Lines(strings.ReplaceAll(string(content), "\r", "\n")) {
 		line, _, _ = strings.Cut(line, "#")
 		words = append(words, strings.Fields(line)...)
 	}
-	return words, nil
+	return words, err
 }

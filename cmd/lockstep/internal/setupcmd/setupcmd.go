@@ -28,7 +28,7 @@ type folder struct {
 
 // Command returns 'lockstep setup'. A cluster has at most maxNodes nodes.
 func Command(app *cli.App, maxNodes int) *cobra.Command {
-	var dir string
+	var dir, backupTo, retainSize string
 	var hosts []string
 	cmd := &cobra.Command{
 		Use: "setup --out DIR NAME=HOST...", Short: "Write the certificates and configuration of a new cluster",
@@ -49,8 +49,14 @@ initial nodes span three or more sites, every node is a voter. Otherwise, the
 voters are the nodes at the first site that you list, and the other nodes are
 non-voting replicas.
 
+For production, specify --backup-to and --audit-retain-size. Nodes that you add
+later get the same values. For a backup directory, each node's folder also gets
+the systemd drop-in backup.conf. Beyond the audit size, a node deletes its oldest
+audit files. By default, it takes no backups and deletes no audit files.
+
 No file is ever overwritten. Run the command again to finish an interrupted run, or with a new NAME to add a node.`,
-		Example: `  lockstep setup --out prod kms1=10.0.0.1 kms2=10.0.0.2 kms3=10.0.0.3
+		Example: `  lockstep setup --out prod kms1=10.0.0.1 kms2=10.0.0.2 kms3=10.0.0.3 \
+    --backup-to /mnt/backups/lockstep --audit-retain-size 20GiB
   lockstep setup --out prod kms4=10.0.0.4
   lockstep setup --out wide k1=10.1.0.1@a k2=10.2.0.1@b k3=10.3.0.1@c
   lockstep setup --out trial a=127.0.0.1 b=127.0.0.2 c=127.0.0.3`,
@@ -70,6 +76,9 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 		if err != nil {
 			return err
 		}
+		if err := p.planUpkeep(backupTo, retainSize); err != nil {
+			return err
+		}
 		r, err := p.write()
 		if err != nil {
 			return err
@@ -77,6 +86,7 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 		p.warnOfMissingHosts(app.Err)
 		p.warnOfVaultPorts(app.Err)
 		p.warnOfKMIPPorts(app.Err)
+		defer p.warnOfUpkeep(app) // after the steps, which fill a screen
 		if app.WantsJSON() {
 			return cli.PrintJSON(app.Out, r)
 		}
@@ -85,6 +95,8 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 	f := cmd.Flags()
 	f.StringVar(&dir, "out", "", "folder to write to")
 	f.StringArrayVar(&hosts, "host", nil, "additional API host name, such as a load balancer's; repeatable")
+	f.StringVar(&backupTo, "backup-to", "", "directory on the nodes, or s3://BUCKET/PREFIX, for daily backups")
+	f.StringVar(&retainSize, "audit-retain-size", "", "total size of audit files to keep per node, such as 20GiB")
 	return app.OutputFlag(cmd)
 }
 

@@ -113,7 +113,8 @@ func (p *plan) printStart(w io.Writer, nodes []node) {
 		}
 	}
 	if len(alone) > 0 {
-		fmt.Fprintln(w, "\nCopy the package and the node's folder to each node:")
+		note, commands := p.backupSteps(alone[0])
+		fmt.Fprintln(w, note+"\nCopy the package and the node's folder to each node:")
 		for _, n := range alone {
 			host := n.host
 			if strings.Contains(host, ":") {
@@ -126,11 +127,12 @@ Start each node, as shown for %s:
   ssh %s
   sudo apt install ./lockstep_*.deb
   sudo install -b -g lockstep -m 640 %[1]s/* /etc/lockstep
-  sudo systemctl enable --now lockstep
-`, alone[0].name, alone[0].host)
+%[3]s  sudo systemctl enable --now lockstep
+`, alone[0].name, alone[0].host, commands)
 	}
 	if len(shared) > 0 {
-		fmt.Fprintln(w, "\nStart each node on its machine, in a terminal of its own:")
+		note, _ := p.backupSteps(shared[0])
+		fmt.Fprintln(w, note+"\nStart each node on its machine, in a terminal of its own:")
 		for _, n := range shared {
 			fmt.Fprintf(w, "  lockstep server --config %s\n", text.ShellWord(p.path(n.name, configFile)))
 		}

@@ -59,6 +59,8 @@ func (p *plan) write() (*result, error) {
 		if err := p.writeFolder(operatorFolder, p.fillOperator); err != nil {
 			return nil, err
 		}
+	} else if err := p.rememberUpkeep(r.Operator.Path); err != nil {
+		return nil, err
 	}
 	if !p.isNew && len(p.newHosts) > 0 {
 		if err := p.rememberHosts(); err != nil {
@@ -80,6 +82,9 @@ func (p *plan) write() (*result, error) {
 			if err := p.writeFolder(n.name, func(dir string) error { return p.fillNode(dir, n) }); err != nil {
 				return nil, err
 			}
+		}
+		if err := p.writeDropIn(f.Path); err != nil {
+			return nil, err
 		}
 		r.Nodes = append(r.Nodes, f)
 	}
@@ -131,6 +136,9 @@ func (p *plan) writeFolder(name string, fill func(dir string) error) error {
 
 func (p *plan) fillOperator(dir string) error {
 	if err := p.ca.Save(dir); err != nil {
+		return err
+	}
+	if err := p.rememberUpkeep(dir); err != nil {
 		return err
 	}
 	if err := p.profile.Write(filepath.Join(dir, profile.FileName)); err != nil {
@@ -205,7 +213,7 @@ func (p *plan) config(n node) ([]byte, error) {
 		"PeerListen": net.JoinHostPort(n.listenHost(), strconv.Itoa(n.port+peerOffset)),
 		"InitToken":  initToken, "MetricsToken": string(p.profile.MetricsToken),
 		"Site": n.site, "IsReplica": p.isReplica(n), "VaultListen": n.vaultListen(p.all),
-		"KMIPListen": n.kmipListen(p.all),
+		"KMIPListen": n.kmipListen(p.all), "BackupTo": p.upkeep.Backup.To, "RetainSize": p.upkeep.Audit.RetainSize,
 	})
 	return b.Bytes(), err
 }
