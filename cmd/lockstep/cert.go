@@ -78,7 +78,7 @@ renewed every certificate ('lockstep cert renew').`,
 				return nil
 			}
 			both := filepath.Join(o.outDir, "both.pem")
-			if err := outfile.Replace(both, append(ca.CertPEM(), old...), 0o644); err != nil {
+			if err := outfile.Overwrite(both, append(ca.CertPEM(), old...), 0o644); err != nil {
 				return err
 			}
 			printWritten(cmd, both)

@@ -23,7 +23,8 @@ func certRenew() *cobra.Command {
 		Use: "renew FILE...", Short: "Renew certificates, keeping their names and keys", Args: cobra.MinimumNArgs(1),
 		Long: `Replaces each FILE with a new certificate for the same names and key. The command does not need the
 certificate's private key, and also renews expired certificates. Copy the renewed files to the nodes, which load them
-without a restart.
+without a restart. Each FILE is saved as FILE.old and then written in place, so running containers that mount it
+get the new certificate too.
 
 --host adds a DNS name or IP address, such as that of a load balancer, to every renewed certificate.
 
@@ -119,7 +120,7 @@ func readCertificate(file string) (*x509.Certificate, error) {
 	return all[0], nil
 }
 
-// replaceFile replaces a file's content and keeps the previous content in FILE.old.
+// replaceFile saves a file's content in FILE.old, and then writes in place, because containers mount single files.
 func replaceFile(file string, content []byte) error {
 	old, err := os.ReadFile(file)
 	if err != nil {
@@ -128,5 +129,8 @@ func replaceFile(file string, content []byte) error {
 	if err := outfile.Replace(file+".old", old, 0o644); err != nil {
 		return err
 	}
-	return outfile.Replace(file, content, 0o644)
+	if err := outfile.Overwrite(file, content, 0o644); err != nil {
+		return fmt.Errorf("%w; the previous certificate is saved in %s.old", err, file)
+	}
+	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 )
 
 // This file writes into a file that no other can replace: one that is mounted, lies in a folder that may not be
@@ -47,4 +49,29 @@ func (f *File) commitInPlace(keep bool) (kept string, err error) {
 		return kept, err
 	}
 	return kept, errors.Join(f.inPlace.Truncate(f.size), f.inPlace.Sync(), f.inPlace.Close())
+}
+
+// Overwrite is like Replace, but keeps the file's inode, so that a container which has mounted the file sees the new
+// content. A crash can leave a mixture of both contents, so save the old one first.
+func Overwrite(name string, content []byte, mode fs.FileMode) error {
+	target, err := follow(name)
+	old, statErr := os.Stat(target)
+	if err != nil || statErr != nil || !old.Mode().IsRegular() || isPlanted(target) {
+		return Replace(name, content, mode)
+	}
+	f := &File{target: target, old: old, mode: inheritedMode(old, mode)}
+	defer f.Discard()
+	f.inPlace, err = os.OpenFile(target, os.O_WRONLY, 0)
+	// Replace lets the owner write a read-only file, so this does too.
+	if errors.Is(err, fs.ErrPermission) && os.Chmod(target, old.Mode()|0o200) == nil {
+		f.inPlace, err = os.OpenFile(target, os.O_WRONLY, 0)
+		err = errors.Join(err, os.Chmod(target, old.Mode()))
+	}
+	if err == nil {
+		_, err = f.Write(content)
+	}
+	if err == nil {
+		_, err = f.Commit(false)
+	}
+	return err
 }
