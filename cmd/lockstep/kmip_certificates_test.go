@@ -134,3 +134,13 @@ func TestKMIPServerCertificateWithRSA(t *testing.T) {
 		t.Errorf("the key or the signature is not RSA (%v)", err)
 	}
 }
+
+func TestKMIPCertificatesLastTenYears(t *testing.T) {
+	n := newKMIPNode(t)
+	n.does("kmip client create nas --scope s --out " + n.dir + "nas")
+	cert, err := readCertificate(n.dir + "nas/cert.pem")
+	n.check(err)
+	if days := cert.NotAfter.Sub(cert.NotBefore).Hours() / 24; days < 3649 {
+		t.Errorf("the certificate lasts %.0f days", days)
+	}
+}

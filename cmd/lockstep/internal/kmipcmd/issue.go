@@ -43,7 +43,7 @@ type issuer struct {
 func (a commands) newIssuer(cmd *cobra.Command, name, certificate *string) *issuer {
 	i := &issuer{App: a.App, name: name, certificate: certificate}
 	cmd.Flags().StringVar(&i.dir, "out", "", "folder for the client's files")
-	cmd.Flags().IntVar(&i.days, "days", 730, "how long the certificate is valid")
+	cmd.Flags().IntVar(&i.days, "days", 3650, "how long the certificate is valid")
 	cmd.Flags().StringVar(&i.csrFile, "csr", "", "file with the KMIP client's certificate signing request")
 	cmd.Flags().StringVar(&i.certFile, "cert", "", "file with an existing certificate to register")
 	cmd.MarkFlagsMutuallyExclusive("cert", "csr")
