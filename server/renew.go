@@ -192,6 +192,8 @@ func (n *node) renewAPI(now time.Time) error {
 		return nil
 	case next.incompleteErr != nil:
 		return next.incompleteErr
+	case hasBadSignature(next.cert.Leaf, slices.Concat(next.cas, n.files.peer.Load().cas)):
+		return fmt.Errorf("the certificate in %s has an invalid signature", n.cfg.APITLS.CertFile)
 	}
 	if err := checkReplacement(held.cert.Leaf, next.cert.Leaf, hostOf(n.cfg.APIAddr), now); err != nil {
 		return err
@@ -201,6 +203,16 @@ func (n *node) renewAPI(now time.Time) error {
 	n.useKMIPCertificate()
 	n.log.Info("the renewed API certificate was loaded", "ends", next.cert.Leaf.NotAfter)
 	return nil
+}
+
+// hasBadSignature reports whether one of the CAs is named as the certificate's issuer, but has not signed it. A file
+// that is being overwritten can parse as the new certificate with the old signature.
+func hasBadSignature(c *x509.Certificate, cas [][]byte) bool {
+	return len(c.AuthorityKeyId) > 0 && slices.ContainsFunc(cas, func(der []byte) bool {
+		ca, err := x509.ParseCertificate(der)
+		return err == nil && bytes.Equal(ca.SubjectKeyId, c.AuthorityKeyId) &&
+			ca.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) != nil
+	})
 }
 
 // checkReplacement returns an error if clients would reject the new API certificate although they accept the current

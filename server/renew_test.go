@@ -62,6 +62,37 @@ func TestRefusedRenewals(t *testing.T) {
 	}
 }
 
+// A node that reads a certificate while it is overwritten keeps the old one, and later loads the new one.
+func TestHalfOverwrittenCertificate(t *testing.T) {
+	ca, cfg := nodeFiles(t)
+	files, err := readFiles(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &node{cfg: cfg, files: files, log: slog.New(slog.DiscardHandler)}
+	old, renewed := files.api.Load().cert.Leaf, ca.Cert
+	for renewed.IsCA || len(renewed.Raw) != len(old.Raw) { // With equal lengths, most mixtures can be parsed.
+		if renewed, err = ca.Renew(old, transport.Validity{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	content := transport.CertPEM(old)
+	for i, b := range transport.CertPEM(renewed) {
+		if content[i] == b {
+			continue
+		}
+		if !files.api.Load().cert.Leaf.Equal(old) {
+			t.Fatalf("a certificate was loaded after %d bytes", i)
+		}
+		content[i] = b
+		writeFile(t, cfg.APITLS.CertFile, content)
+		err = n.renewAPI(time.Now())
+	}
+	if err != nil || !files.api.Load().cert.Leaf.Equal(renewed) {
+		t.Errorf("the whole certificate was not loaded: %v", err)
+	}
+}
+
 // A renewed peer certificate that other nodes or its own CA would reject is refused before it is announced.
 func TestRefusedPeerRenewals(t *testing.T) {
 	foreign, err := transport.NewCA("foreign", transport.Validity{})
