@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -145,6 +147,9 @@ func (n *node) askSealed(ctx context.Context, member string) (bool, error) {
 	answer, err := n.transport.Call(ctx, member, methodSealStatus, nil)
 	return len(answer) != 1 || answer[0] != 0, err
 }
+
+// LeftBehindUntil implements gate.Cluster.
+func (n *node) LeftBehindUntil(v *fsm.View) int64 { return membership.LeftBehindUntil(v) }
 
 // Ask implements gate.Cluster. Members that the leader does not reach count as silent without being asked.
 func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {

@@ -98,6 +98,8 @@ type Cluster interface {
 	Copies() ceremony.Copies
 	// Ancestor describes the metadata that is kept for a rejoin, or returns nil if there is none.
 	Ancestor() *ceremony.AncestorState
+	// LeftBehindUntil returns the time in ms until which nodes that a failover or recovery left behind may have served.
+	LeftBehindUntil(v *fsm.View) int64
 	// Ask sends a question to the other members, which handle it with Gate.Answer. It returns the responses that
 	// arrived within a second, and the number of members that did not respond.
 	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)

@@ -99,7 +99,7 @@ func deletionConditions(f *gate.Facts, name string) (policy.Values, bool) {
 }
 
 // unusedDaysCondition supplies the condition key kms:TrailingDaysWithoutKeyUsage, the number of whole days since the
-// key was last used on any member. The value is 0 if a member does not respond. A policy that requires a minimum number
+// key may last have been used. The value is 0 if a member does not respond. A policy that requires a minimum number
 // of days then denies the request. Asking all members is slow, so the condition key is available only for operations
 // such as DisableKey and ScheduleKeyDeletion.
 func unusedDaysCondition(f *gate.Facts, name string) (policy.Values, bool) {
@@ -112,7 +112,7 @@ func unusedDaysCondition(f *gate.Facts, name string) (policy.Values, bool) {
 		f.Err = err
 		return f.Cache(name, policy.Values{}, false)
 	}
-	last := max(f.Key.Created, lastUseTime(u))
+	last := max(trackedSince(r, f.Key, usesLostUntil(r)), lastUseTime(u))
 	days := max(0, r.LogNow()-last) / dayMillis
 	if _, _, err := r.View.Usage(f.Key); err != nil || silent > 0 { // Assume that unknown usage was recent.
 		days = 0

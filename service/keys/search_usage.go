@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -46,8 +45,7 @@ func lastUseTime(u kms.Usage) (at int64) {
 // addUsage adds usage to a page of search results for the given keys, with one query to each member.
 func addUsage(r *gate.Request, page *kms.SearchKeysAnswer, keys []*catalog.Key) (err error) {
 	q, last := lastUsesQuestion{Scope: r.Scope}, make([]int64, len(keys))
-	// A restore, recovery or failover begins an epoch, and can lose any of the uses before it.
-	epochStart := fsm.EpochTime(r.View.Epoch()) * 1000
+	lost := usesLostUntil(r)
 	for i, k := range keys {
 		q.KeyIDs = append(q.KeyIDs, k.ID)
 		last[i] = lastUseTime(k.Used())
@@ -56,7 +54,7 @@ func addUsage(r *gate.Request, page *kms.SearchKeysAnswer, keys []*catalog.Key) 
 			last[i] = max(last[i], lastUseTime(*stored))
 		}
 		if err == nil {
-			page.Keys[i].TrackedSince = kms.Time(max(k.Created, epochStart, r.View.State().RestoredAt()))
+			page.Keys[i].TrackedSince = kms.Time(trackedSince(r, k, lost))
 		}
 		page.Keys[i].ProtectsSecrets = checkNoSecrets(r, k) != nil
 	}

@@ -129,8 +129,8 @@ func getKeyLastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	created := kms.Time(k.Created)
-	return &kms.KeyLastUsageAnswer{KeyID: k.ARN, KeyCreationDate: created, TrackingStartDate: created, LastUse: lastUse(r, u),
+	return &kms.KeyLastUsageAnswer{KeyID: k.ARN, KeyCreationDate: kms.Time(k.Created),
+		TrackingStartDate: kms.Time(trackedSince(r, k, usesLostUntil(r))), LastUse: lastUse(r, u),
 		Operations: useEntries(r, u.Operations), RecentCallers: useEntries(r, u.Callers), SilentNodes: silent,
 		UsesByDay: usesByDay(recentCounts(r, u.Days))}, nil
 }

@@ -217,6 +217,11 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	if err := m.restoreKeyStore(r, p, k); err != nil {
 		return err
 	}
+	// The key's uses after the backup are unknown. Its idle days count from the time of this empty record.
+	unused := &kms.Usage{Schema: 1, Scope: k.Scope, KeyID: k.ID}
+	if err := p.Put(r, r.View.IDs().Usage(k.Scope, k.ID), unused); err != nil {
+		return err
+	}
 	return m.restoreGrants(r, p, k, raw)
 }
 

@@ -198,6 +198,9 @@ func (fakeCluster) Ancestor() *ceremony.AncestorState { return nil }
 // MergedUpTo implements gate.Cluster.
 func (m fakeCluster) MergedUpTo(uint64) uint64 { return m.currentFaults().MergedUpTo }
 
+// LeftBehindUntil implements gate.Cluster.
+func (m fakeCluster) LeftBehindUntil(*fsm.View) int64 { return m.currentFaults().LeftBehindUntil }
+
 // Rejoin implements gate.Cluster, for a site that has nothing to merge.
 func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge, _ gate.Approve) (
 	*ceremony.RejoinSiteAnswer, uint64, error) {

@@ -218,6 +218,8 @@ type Faults struct {
 	ReadStaged func(context.Context, *ceremony.MergeSnapshotRequest, func(*catalog.View) (bool, error)) (uint64, error)
 	MergedUpTo uint64 // the index up to which the other history counts as merged
 
+	LeftBehindUntil int64 // the result of gate.Cluster.LeftBehindUntil
+
 	BeforePropose func(*fsm.Txn)       // runs before the leader sees a transaction
 	Propose       func(*fsm.Txn) error // An error fails the proposal before it is applied.
 	AfterPropose  func(*fsm.Txn) error // An error fails the proposal after it is applied.

@@ -64,7 +64,7 @@ func (l *usageListing) keepUnused(since time.Time) {
 		case k.TrackedSince.IsZero():
 			l.Uncertain[k.KeyID] = "its usage record is unreadable"
 		case k.TrackedSince.After(since):
-			l.Uncertain[k.KeyID] = "restored or recovered on " + k.TrackedSince.Format(time.DateOnly)
+			l.Uncertain[k.KeyID] = "restored, recovered or down on " + k.TrackedSince.Format(time.DateOnly)
 		case !known || spec.Asymmetric:
 			l.Uncertain[k.KeyID] = "its public key may be in use offline"
 		case strings.HasPrefix(k.KeyID, "mrk-"):
@@ -120,8 +120,8 @@ func (a commands) listUsage(ctx context.Context, unused time.Duration) error {
 			"release 5). Check 'lockstep status' and try again.", l.SilentNodes))
 	}
 	if len(l.Keys) > 0 {
-		a.Say("Usage records can be incomplete after a node crashes, or after a backup is restored or merged. Stored " +
-			"data may still need an unused key, so disable the key for a trial period before you delete it.")
+		a.Say("Usage records can be incomplete after a node crashes. Stored data may still need an unused key, " +
+			"so disable the key for a trial period before you delete it.")
 	}
 	return nil
 }

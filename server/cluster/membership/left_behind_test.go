@@ -1,0 +1,28 @@
+package membership
+
+import (
+	"math"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+func TestLeftBehindUntil(t *testing.T) {
+	const written = 9
+	for n, want := range map[*Node]int64{
+		{Removed: true}:                   0,
+		{LeftBehind: true}:                math.MaxInt64,
+		{LeftBehind: true, Fenced: true}:  written,
+		{LeftBehind: true, Removed: true}: written,
+		{Retired: []retiredNode{{ID: "1", At: 3, LeftBehind: true}, {ID: "2", At: 5}}}: 3,
+	} {
+		state := fsm.New(fsm.Options{})
+		n.Schema, n.Name = 1, "a"
+		v := state.View()
+		applyTxn(t, state, written, membershipTxn(v, "test", 0, []fsm.Write{nodeWrite(v, "a", rpc.Encode(*n))}))
+		if got := LeftBehindUntil(state.View()); got != want {
+			t.Errorf("%+v: %d, want %d", n, got, want)
+		}
+	}
+}
