@@ -101,7 +101,7 @@ func TestMajorityDownByTheManual(t *testing.T) {
 	o.follow("When the majority is down", 2)
 	o.survivor.WaitServing()
 	o.wantText(false, "operator failover --yes", "already taken over")
-	o.wantText(false, "doctor", "not merged yet", "'lockstep operator rejoin'")
+	o.wantText(false, "doctor", "not merged yet", "'lockstep operator rejoin --unseal'")
 	o.wantText(true, "key disable "+o.early, "Nodes left behind may still serve")
 	o.wantText(false, "key enable "+o.early+" --wait all --wait-timeout 4s", "Waiting for all nodes",
 		"operator remove "+o.lost[0].Name)

@@ -26,7 +26,7 @@ func TestRejoinBelowLevel5IsRepeated(t *testing.T) {
 	o.awaitReason("quarantined", o.lost...)
 	o.wantText(true, "operator rejoin --yes", "Below level 5", o.changes.rotated.AccessKeyID)
 	o.wantText(true, "operator unseal --cluster")
-	o.wantText(true, "status", "at level 5, run 'lockstep operator rejoin'")
+	o.wantText(true, "status", "at level 5, run 'lockstep operator rejoin --unseal'")
 	o.wantText(true, "operator level take")
 	o.wantText(true, "operator rejoin --yes", "open-item accept")
 	o.changes.review(o.survivor)

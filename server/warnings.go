@@ -53,7 +53,7 @@ func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	if sites := n.cluster.Uncompared(); len(sites) > 0 {
 		all.add(wire.WarningNotCompared, "a merge below level 5 of the data format may have omitted changes; once "+
 			"the cluster is at level 5, run '"+
-			sitename.Rejoin(sites[0])+"'")
+			sitename.Rejoin(sites[0])+" --unseal'")
 	}
 	return append(all, n.watch.current()...)
 }
