@@ -20,7 +20,7 @@ const intentOverhead = 2 << 10
 func IsBookkeeping(transaction string) bool {
 	switch transaction {
 	case "audit.anchored", "key.usage_noted", "access_key.usage_noted", "object.usage_noted",
-		"restore.staged", "restore.dropped":
+		"restore.staged", "restore.dropped", "backups.marked":
 		return true
 	}
 	return false

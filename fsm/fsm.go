@@ -39,11 +39,14 @@ type FSM struct {
 	state   *state   // owned by Raft's apply goroutine
 	changes []Change // changes of the batch being applied; owned by Raft's apply goroutine
 
+	lastTerm, lastEpoch uint64 // of the last command; owned by Raft's apply goroutine
+
 	view atomic.Pointer[View] // written under mu
 
 	mu      sync.Mutex
 	err     error   // the error that stopped the state machine; guarded by mu
 	feeds   []*Feed // guarded by mu
+	pauses  []Pause // guarded by mu
 	waiters waiters // guarded by mu
 }
 
@@ -96,7 +99,9 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 		if err == nil {
+			before := f.state.logTime
 			answers[i], err = f.apply(l.Index, l.Data)
+			f.notePause(l.Term, before)
 		}
 		if err != nil {
 			answers[i] = err

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
@@ -41,9 +43,12 @@ func (s *Server) openBackups(cfg config.Node) error {
 		return err
 	}
 	n.Backups = &backup.Schedule{Keeper: n.Keeper, Store: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
-		MayBackUp: n.mayBackUp, OnEvent: func(event, file string) {
+		To: cfg.Backup.To, Confirm: n.cluster.Confirm, MayBackUp: n.mayBackUp, OnEvent: func(event, file string) {
 			n.recordEvent(event, audit.Pair{Key: "file", Value: file})
 		}, Logger: s.logs.Of("service")}
+	if dir, err := filepath.Abs(cfg.Backup.To); err == nil && !strings.HasPrefix(cfg.Backup.To, store.Scheme) {
+		n.Backups.To = dir
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); n.Backups.Run(ctx) }()
@@ -63,4 +68,13 @@ func (s *Server) openBackups(cfg config.Node) error {
 func (n *node) mayBackUp() (may, leads bool) {
 	st := n.cluster.Status()
 	return !n.catalog.Sealed() && st.Lease > 0 && st.Quarantined == "" && !st.Split && st.ClockOK, st.Leader
+}
+
+// healthForOperators is like Health, and also names the bucket of a backup that is to be merged.
+func (n *node) healthForOperators() sys.Health {
+	h := n.Health()
+	if h.Backup != nil && h.Backup.Ahead != "" {
+		h.Backup.Destination = n.Backups.To
+	}
+	return h
 }

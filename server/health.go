@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -39,6 +40,7 @@ func (n *node) health(st cluster.Status) sys.Health {
 	if port := n.kmipPort.Load(); port != nil {
 		_, _ = port.update() // Whoever sees a healthy node can connect at once. Accept reports a failure.
 	}
+	h.HasKeys = backup.HasKeys(n.fsm.View())
 	h.Site = n.cfg.Site
 	h.MissesSite = n.cluster.MissesSite()
 	if left, cutOff := n.cluster.CutOff(); cutOff && !h.Sealed {

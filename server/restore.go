@@ -39,6 +39,7 @@ func (n *node) freeRestoredUpload() {
 func (s *Server) managePreRestoreBackups() {
 	n := s.node
 	n.PreviousDir = filepath.Join(n.dir.Path(), "before-restore")
+	n.MarksFile = filepath.Join(n.dir.Path(), "backup-marks")
 	if err := n.SweepPrevious(context.Background()); err != nil {
 		n.log.Warn("an unfinished backup from before a restore could not be removed", "error", err)
 	}

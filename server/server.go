@@ -136,7 +136,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	watch := status.NewWatch(n.Health, n.metrics.Gather, time.Now)
+	watch := status.NewWatch(n.healthForOperators, n.metrics.Gather, time.Now)
 	watch.Limits = n.limitUsage
 	s.openCeremonies()
 	svc, err := s.newService(hooks, auditLog, unsealing, watch)

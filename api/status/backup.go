@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -67,13 +68,25 @@ func (r *Report) judgeNodeBackup(h *wire.HealthAnswer) {
 // judgeClusterBackups reports backup problems that concern the whole cluster. It runs after the individual nodes have
 // been judged.
 func (r *Report) judgeClusterBackups() {
-	waits := false
+	var current []*wire.HealthAnswer
+	waits, foundIn := false, ""
 	for _, n := range r.Nodes {
-		if n.Health != nil && n.Health.Backup != nil {
-			waits = waits || n.Health.Backup.AwaitsRelease
+		h := n.Health
+		if h != nil && h.Initialized && !n.LeftBehind && !IsQuarantined(h) {
+			current = append(current, h)
+		}
+		if h != nil && h.Backup != nil {
+			waits, foundIn = waits || h.Backup.AwaitsRelease, cmp.Or(foundIn, h.Backup.Destination)
 		}
 	}
 	if waits {
 		r.Warn("backup_held", "no backups are made until the %s is released", "restore")
+	}
+	r.remindOfBackups(current)
+	// emptyNodeAdvice advises a restore only if no node is initialized.
+	for i, f := range r.Findings {
+		if foundIn != "" && f.Advice == Advice["not_restored"] {
+			r.Findings[i].Advice = withFile(f.Advice, foundIn)
+		}
 	}
 }

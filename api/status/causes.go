@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -52,6 +53,7 @@ var causes = []cause{
 	{"no_vote", []string{"bearing"}, nil},
 	{"joining", []string{"bearing"}, nil},
 	{topic: "unmerged"},
+	{topic: BackupAhead},
 	{topic: ""},
 	// A release resumes deletions, so every other problem comes first.
 	{"told:schedule_held", []string{"backup_held"}, nil},
@@ -98,11 +100,15 @@ func (r *Report) Causes(findings []kms.Finding) (all []kms.Finding) {
 	return all
 }
 
+// notResponding matches the parts of a connection error that repeat the address.
+var notResponding = regexp.MustCompile(` is not responding: (Get "\S+": )?(dial tcp \S+: )?`)
+
 // joinTexts joins the texts of findings, and gives a message that several nodes report only once.
 func joinTexts(texts []string) string {
 	var messages []string
 	nodes := map[string][]string{}
 	for _, text := range texts {
+		text = notResponding.ReplaceAllString(text, ": not responding: ")
 		if node, message, ok := strings.Cut(text, ": "); ok && !strings.Contains(node, " ") {
 			text, nodes[message] = message, append(nodes[message], node)
 		}

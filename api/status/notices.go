@@ -16,11 +16,11 @@ const (
 	certificateNotice = "certificate_notice"
 	kmipNotice        = "kmip_client_notice"
 
-	diskNoticeDays     = 30
-	diskProblemDays    = 7
-	certificateWarning = 90 * day
-	certificateProblem = 30 * day
-	longValidity       = 367 * day // more than a leap year with a backdated start
+	diskNoticeDays      = 30
+	diskProblemDays     = 7
+	certificateReminder = 90 * day
+	certificateProblem  = 30 * day
+	longValidity        = 367 * day // more than a leap year with a backdated start
 )
 
 func isNotice(f kms.Finding) bool {
@@ -30,7 +30,7 @@ func isNotice(f kms.Finding) bool {
 // needsNotice is false for short-lived certificates, which a program usually renews shortly before they expire.
 func needsNotice(unixStart float64, end, now time.Time) bool {
 	left := end.Sub(now)
-	return left >= certificateProblem && left <= certificateWarning &&
+	return left >= certificateProblem && left <= certificateReminder &&
 		end.Sub(time.Unix(int64(unixStart), 0)) >= longValidity
 }
 
@@ -58,6 +58,7 @@ func (r *Report) judgeNotices(n *Reported, now time.Time) {
 // the caller could not read. They are all reminders, so that a script without a metrics token keeps its exit status.
 // Call it after Judge.
 func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
+	r.collectBackupAhead(a)
 	before := Report{Nodes: r.Nodes}
 	before.SkipNodes((*Reported).gap)
 	r.Unchecked = slices.DeleteFunc(r.Unchecked, func(s string) bool { return slices.Contains(before.Unchecked, s) })

@@ -51,6 +51,8 @@ type HealthAnswer struct {
 
 	// Backup is the state of this node's scheduled backups. It is absent if the node makes none.
 	Backup *ceremony.BackupAnswer `json:"backup,omitempty"`
+	// HasKeys says whether the cluster has keys, secrets or KMIP objects to back up. It is absent before release 6.
+	HasKeys bool `json:"has_keys,omitzero"`
 
 	// AutoUnseal says whether this node would unseal itself after a restart. It is empty if the node has no auto-unseal
 	// provider.

@@ -61,6 +61,7 @@ var Table = []*Feature{
 	SuspendedAccounts,
 	LargePlaintexts,
 	RotationQuota,
+	BackupMarks,
 }
 
 // These are the features of level 2.
@@ -297,3 +298,6 @@ var LargePlaintexts = &Feature{Name: "Large plaintexts", Level: 6, Schemas: []st
 // RotationQuota makes a key's record count only rotations through the AWS API. Release 5 reports that count as all.
 var RotationQuota = &Feature{Name: "Separate AWS rotation quotas", Level: 6,
 	Schemas: []string{"kms.Key.OnDemand without other APIs"}}
+
+// BackupMarks is the record of the backups that are ahead of the cluster, and of those that were merged.
+var BackupMarks = &Feature{Name: "Replicated backup marks", Level: 6, Schemas: []string{"fsm.KindRestore for backups"}}

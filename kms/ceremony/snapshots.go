@@ -113,4 +113,16 @@ type BackupAnswer struct {
 	// VersionsUnseen is true if the bucket keeps old versions of its objects and the node may not list them. A backup
 	// that the node has removed may then still exist as an old version.
 	VersionsUnseen bool `json:"versions_unseen,omitempty"`
+
+	// Ahead is the file name of the newest unmerged backup with changes that the cluster has lost.
+	Ahead string `json:"ahead,omitempty"`
+	// Destination is the node's backup.to. It is present only with Ahead or Found. A health response, which needs no
+	// credentials, never names a bucket.
+	Destination string `json:"destination,omitempty"`
+	// Gone is true if the last backup is missing from the destination, or damaged.
+	Gone bool `json:"gone,omitzero"`
+	// OldShares is true if the key shares were replaced after the newest backup.
+	OldShares bool `json:"old_shares,omitzero"`
+	// Trouble says why the stored backups could not be checked, or why a backup outside the schedule failed.
+	Trouble string `json:"trouble,omitempty"`
 }

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -60,6 +61,11 @@ type Keeper struct {
 	PreviousDir              string // directory in which the state is saved before a restore; created on demand
 	AllowUnlocked            bool
 	Logger                   *slog.Logger
+
+	MarksFile string // keeps this node's marks
+	marking   sync.Mutex
+	marks     marks         // guarded by marking
+	merges    atomic.Uint64 // counts the merges that only this node's marks show
 }
 
 // SaveSnapshot implements gate.Cluster. The backup is streamed, and contains the node's state at the time when

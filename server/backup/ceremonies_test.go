@@ -64,6 +64,7 @@ func worldOf(t *testing.T, c *servicetest.Cluster) *world {
 		},
 		Name: w.node.Name, Version: "test", Partition: "aws", AllowUnlocked: true, Logger: slog.New(slog.DiscardHandler),
 		Clock:       w.Now,
+		MarksFile:   filepath.Join(t.TempDir(), "marks"),
 		PreviousDir: filepath.Join(t.TempDir(), "before-restore"),
 		OldestTimes: func() (int64, int64, error) { return 0, 0, nil },
 	}

@@ -17,11 +17,11 @@ const gapGracePeriod = 24 * time.Hour
 // inventory lists this cluster's scheduled backups in a store. An epoch is the time from one restore or recovery of the
 // cluster to the next.
 type inventory struct {
-	current     []archive.Name // from this epoch, oldest first
-	future      []archive.Name // from this epoch, but dated in the future
-	hidden      []archive.Name // from this epoch; deleted, but the bucket still has a version
-	otherEpochs []archive.Name // from other epochs, hidden or not
-	hiddenErr   error          // error that prevented listing the hidden backups
+	current   []archive.Name // from this epoch, oldest first
+	future    []archive.Name // from this epoch, but dated in the future
+	hidden    []archive.Name // from this epoch; deleted, but the bucket still has a version
+	kept      []archive.Name // from other epochs, hidden or not; or ahead of the cluster
+	hiddenErr error          // error that prevented listing the hidden backups
 }
 
 // takeInventory classifies the files of a store. The parameter own is the name that a backup made now would get.
@@ -30,8 +30,8 @@ func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []
 	add := func(file string, hidden bool) {
 		switch n, ok := archive.ParseName(file); {
 		case !ok || n.Cluster != own.Cluster:
-		case !n.SameHistory(own):
-			st.otherEpochs = append(st.otherEpochs, n)
+		case !n.SameHistory(own) || s.protected[n] && s.isAhead(n):
+			st.kept = append(st.kept, n)
 		case hidden:
 			st.hidden = append(st.hidden, n)
 		case n.IsFuture(own.Made):
@@ -55,6 +55,10 @@ func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []
 	return st
 }
 
+func (s *Schedule) isAhead(n archive.Name) bool {
+	return slices.ContainsFunc(s.ahead, func(b stored) bool { return b.Name == n })
+}
+
 // recordOldest records how far back the backups go, for 'destruction status'.
 func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 	oldest, kept := own.Made, time.Time{} // Another node may be about to make a backup, so start from now.
@@ -69,7 +73,7 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 			oldest = earlier(oldest, n.Made)
 		}
 	}
-	for _, n := range st.otherEpochs {
+	for _, n := range st.kept {
 		kept = earlier(kept, earlier(n.Made, own.Made))
 	}
 	// A backup that is dated in the future was made at an unknown time. Assume that it was made one period before the
@@ -155,7 +159,7 @@ func (s *Schedule) removeExpired(ctx context.Context, made archive.Name, st *inv
 			}
 		}
 	}
-	for _, n := range all {
+	for _, n := range slices.DeleteFunc(all, func(n archive.Name) bool { return s.protected[n] }) {
 		switch err := s.Store.Purge(ctx, n.String()); {
 		case err == nil:
 			s.OnEvent(EventRemoved, n.String())

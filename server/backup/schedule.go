@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,22 +20,24 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
 const (
-	checkInterval  = 5 * time.Second  // interval between in-memory checks of whether a backup is due
-	relistInterval = 10 * time.Minute // interval between store listings while this node may not make backups
-	maxLeaderWait  = 10 * time.Minute // a follower gives the leader up to twice this long to make a backup
-	minRetryDelay  = time.Minute
-	maxRetryDelay  = time.Hour
+	checkInterval   = 5 * time.Second  // interval between in-memory checks of whether a backup is due
+	relistInterval  = 5 * time.Minute  // longest interval between store listings
+	maxLeaderWait   = 10 * time.Minute // a follower gives the leader up to twice this long to make a backup
+	extraLeaderWait = 20 * time.Second // the same for a backup outside the schedule
+	minRetryDelay   = time.Minute
+	maxRetryDelay   = time.Hour
 )
 
 // Schedule makes automatic backups, one for each period of length Every, aligned in UTC. Nodes coordinate only through
 // the backup store: if the store already has a backup of the current period, from any node, no other is made. Nodes
 // that share a store therefore make one backup between them, with the leader going first. A node with a store of its
-// own makes every backup itself.
+// own makes every backup itself. A rekey, a merge or a missing file causes an extra backup.
 //
 // Schedule never removes the newest verified backup. It only removes scheduled backups that this cluster's nodes made
 // since the last restore. A restore may be only a rehearsal, so a restored cluster makes no backups until an operator
@@ -41,10 +45,13 @@ const (
 type Schedule struct {
 	Keeper *Keeper
 	Store  store.Store
+	To     string // the path or URL of Store
 	Every  time.Duration
 	Retain time.Duration // how long backups are kept; 0 means forever
 	// MayBackUp reports whether this node may make a backup now, and whether it is the leader.
 	MayBackUp func() (may, leads bool)
+	// Confirm returns nil once this node has applied every change that was committed before the call.
+	Confirm func(context.Context) error
 	// OnEvent is called with EventSaved or EventRemoved and the name of the backup.
 	OnEvent func(event, file string)
 	Logger  *slog.Logger
@@ -55,24 +62,56 @@ type Schedule struct {
 	waitingSince   time.Time    // when this node started waiting for the leader's backup
 	failedAttempts int          // failures since the last success
 	lastVerified   archive.Name // the last backup that was read back and verified
-	// listedFor is the name that a new backup would have had when the store was last listed. It shows whether the
-	// cluster was restored since.
-	listedFor archive.Name
+	nextLook       time.Time    // when to list the store again
+	listedFor      situation    // as of the last listing
+	replaced       time.Time    // start of the last period in which a missing backup was replaced
+	manifests      map[store.File]*archive.Manifest
+	marks          marks
+	protected      map[archive.Name]bool // backups that retention must skip
+	undecided      bool                  // whether a backup is beyond this node's state, which may only be lagging
 	// misdated holds the backups that were found with a date in the future. Each maps to a lower bound on its real
 	// creation time.
 	misdated map[archive.Name]time.Time
 
 	mu sync.Mutex
-	// startedAt is the time at which Run started. It and the fields below are guarded by mu.
+	// startedAt is the time at which Run started. It and the fields below are written by Run, under mu.
 	startedAt           time.Time
-	newest              archive.Name // the newest backup; zero if none is known
-	newestSize          int64
+	newest              stored    // the newest backup in the store; zero if none is known
+	last                stored    // like newest, but it may have left the store
+	ahead               []stored  // unmerged backups with changes that the cluster has lost, newest first
+	lookingSince        time.Time // when the running look at the store began
+	unchecked           string    // why the last look was incomplete
+	extraFailure        string    // like failure, for a backup outside the schedule
 	failure             string    // why the last attempt failed; "" if a backup has been made since
 	listed              bool      // whether the store has been listed successfully
 	oldest              time.Time // creation time of the oldest backup that retention may remove
 	oldestBeforeRestore time.Time // creation time of this cluster's oldest backup from before a restore
 	foreignBackups      int       // number of backups in the store, counted while this node has no cluster
 	versionsUnseen      bool      // whether the store has object versions that this node cannot list
+}
+
+// situation holds everything whose change calls for a look at the store.
+type situation struct {
+	history                     archive.Name // with the start of the period
+	may, leads                  bool
+	pause                       fsm.Pause
+	level                       uint32
+	seal, marks, upload, merges uint64
+}
+
+func (s *Schedule) situation(own archive.Name) situation {
+	v := s.Keeper.FSM.View()
+	own.Made = own.Made.Truncate(s.Every)
+	at := situation{history: own, level: v.Level(), merges: s.Keeper.merges.Load()}
+	at.may, at.leads = s.MayBackUp()
+	at.may = at.may && !s.awaitsRelease()
+	if all := s.Keeper.FSM.Pauses(); len(all) > 0 {
+		at.pause = all[len(all)-1]
+	}
+	at.seal, _ = v.Revision(fsm.KindSealConfig, seal.RecordID)
+	at.marks, _ = v.Revision(fsm.KindRestore, marksID)
+	at.upload, _ = v.Revision(fsm.KindRestore, fsm.BroughtID) // It follows a mergeNotice.
+	return at
 }
 
 // The events that are passed to Schedule.OnEvent.
@@ -89,16 +128,31 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	due := s.startedAt
-	a := &ceremony.BackupAnswer{Bytes: s.newestSize, Failure: s.failure, Found: s.foreignBackups,
-		VersionsUnseen: s.versionsUnseen}
+	v := s.Keeper.FSM.View()
+	a := &ceremony.BackupAnswer{Failure: s.failure, Found: s.foreignBackups, VersionsUnseen: s.versionsUnseen,
+		Gone: s.isGone(), OldShares: hasOldShares(v, s.newest.manifest), Trouble: cmp.Or(s.unchecked, s.extraFailure)}
+	if !s.lookingSince.IsZero() && time.Since(s.lookingSince) > relistInterval {
+		a.Trouble = publicFailureReason(context.DeadlineExceeded)
+	}
+	if len(s.ahead) > 0 {
+		known, _ := marksIn(v) // The reminder ends with the merge, not with the next look.
+		if i := slices.IndexFunc(s.ahead, func(b stored) bool { return !isMerged(v, known, b.manifest) }); i >= 0 {
+			a.Ahead = s.ahead[i].String()
+		}
+	}
+	if (a.Ahead != "" || a.Found > 0) && !strings.HasPrefix(s.To, store.Scheme) {
+		a.Destination = s.To
+	}
 	a.AwaitsRelease = s.awaitsRelease()
-	began := archive.Name{Epoch: s.Keeper.FSM.View().Epoch()}.EpochStart()
+	began := archive.Name{Epoch: v.Epoch()}.EpochStart()
 	if !due.IsZero() && began.After(due) && began.Before(time.Now()) {
 		due = began
 	}
-	if made := s.newest.Made; !made.IsZero() {
+	if made := s.last.Made; !made.IsZero() {
 		due = made.Truncate(s.Every).Add(s.Every)
-		a.Made = &made
+	}
+	if made := s.newest.Made; !made.IsZero() && s.newest.Epoch == v.Epoch() {
+		a.Made, a.Bytes = &made, s.newest.size
 	}
 	if !due.IsZero() {
 		a.OverdueSeconds = max(0, time.Since(due).Seconds())
@@ -150,10 +204,14 @@ func (s *Schedule) Run(ctx context.Context) {
 	s.mu.Unlock()
 	for {
 		s.backUpIfDue(ctx, time.Now())
+		interval := checkInterval
+		if s.undecided { // An operator who unseals a reverted cluster should hear of it at once.
+			interval = time.Second
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.Next(checkInterval):
+		case <-tick.Next(interval):
 		}
 	}
 }
@@ -162,55 +220,64 @@ func (s *Schedule) Run(ctx context.Context) {
 func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
 	own := archive.Name{Cluster: s.Keeper.ClusterID(), Epoch: s.Keeper.FSM.View().Epoch(),
 		Made: now.UTC().Truncate(time.Second), Node: s.Keeper.Name}
-	may, leads := s.MayBackUp()
-	may = may && !s.awaitsRelease()
+	at := s.situation(own)
 	if now.Before(s.listedAt) { // The clock was set back.
-		s.listedAt, s.nextAttempt, s.waitingSince = time.Time{}, time.Time{}, time.Time{}
+		s.nextLook, s.nextAttempt, s.waitingSince = time.Time{}, time.Time{}, time.Time{}
 	}
-	if leads && !s.waitingSince.IsZero() { // This node has become the leader that it was waiting for.
+	if at.leads && !s.waitingSince.IsZero() { // This node has become the leader that it was waiting for.
 		s.nextAttempt, s.waitingSince = time.Time{}, time.Time{}
 	}
-	if now.Before(s.nextAttempt) || s.hasCurrent(own) || !may && now.Sub(s.listedAt) < relistInterval &&
-		own.SameHistory(s.listedFor) {
+	if at == s.listedFor && now.Before(s.nextLook) {
 		return
 	}
-	s.listedAt, s.listedFor = now, own
+	s.listedAt, s.listedFor, s.nextLook = now, at, now.Add(min(relistInterval, s.Every/4))
 	if own.Cluster == "" {
 		s.countForeignBackups(ctx)
 		return
 	}
-	files, err := s.list(ctx, own)
-	if err == nil {
-		s.verifyNewest(ctx, own)
+	files, err := s.look(ctx, own, at.may)
+	scheduled := !s.hasCurrent(own)
+	extra := s.needsExtra(own, at.leads)
+	if at.may && (at.leads || len(s.ahead) > 0) {
+		s.replicateMarks(ctx)
 	}
+	wait := min(s.Every/4, maxLeaderWait)
+	if extra && (!scheduled || !s.isGone()) {
+		wait = min(wait, extraLeaderWait)
+	}
+	waiting, due := !s.waitingSince.IsZero(), !now.Before(s.nextAttempt)
 	switch {
-	case err != nil:
-	case s.hasCurrent(own) || !may:
-		s.waitingSince = time.Time{}
-		return
-	case !leads && s.waitingSince.IsZero():
-		wait := min(s.Every/4, maxLeaderWait)
+	case !scheduled && !extra, !at.may && err == nil:
+		s.waitingSince, s.nextAttempt = time.Time{}, time.Time{}
+	case err == nil && !at.leads && (!waiting && due || waiting && s.nextAttempt.Sub(now) > 2*wait):
 		s.waitingSince, s.nextAttempt = now, now.Add(wait+rand.N(wait))
-		return
-	default:
-		err = s.save(ctx, own)
+	case due:
+		s.waitingSince = time.Time{}
+		if err == nil {
+			s.replicateMarks(ctx) // A merge of this backup needs the pauses of its history.
+			err = s.save(ctx, own)
+		}
+		if err != nil {
+			s.recordFailure(ctx, now, err, scheduled)
+		} else if scheduled { // Extra backups push out no others.
+			s.removeExpired(ctx, own, files)
+		}
 	}
-	s.waitingSince = time.Time{}
-	if err != nil {
-		s.recordFailure(ctx, now, err)
-		return
+	if s.nextAttempt.After(now) {
+		s.nextLook = earlier(s.nextLook, s.nextAttempt)
 	}
-	s.failedAttempts = 0
-	s.removeExpired(ctx, own, files)
 }
 
-// hasCurrent reports whether a backup already exists for the current period. The parameter own is the name that a
-// backup made now would get.
+func (s *Schedule) replicateMarks(ctx context.Context) {
+	if err := s.Keeper.replicate(ctx, s.marks); err != nil && ctx.Err() == nil {
+		s.Logger.WarnContext(ctx, "the backup marks could not be replicated yet", "error", err)
+	}
+}
+
+// hasCurrent reports whether a backup was made in the current period. The parameter own is the name that a backup made
+// now would get.
 func (s *Schedule) hasCurrent(own archive.Name) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.newest.SameHistory(own) && !s.newest.IsFuture(own.Made) &&
-		!s.newest.Made.Before(own.Made.Truncate(s.Every))
+	return s.last.SameHistory(own) && !s.last.IsFuture(own.Made) && !s.last.Made.Before(own.Made.Truncate(s.Every))
 }
 
 // countForeignBackups counts the backups in the store. It is called on a node that belongs to no cluster yet. If
@@ -230,36 +297,61 @@ func (s *Schedule) countForeignBackups(ctx context.Context) {
 	}
 }
 
-// list lists the backups in the store and records the newest. It ignores backups whose date is in the future because a
-// clock was wrong.
-func (s *Schedule) list(ctx context.Context, own archive.Name) (*inventory, error) {
+// look lists the backups in the store, compares them with the cluster and records the newest. That is never one whose
+// date is in the future because a clock was wrong, or one of a lost history.
+func (s *Schedule) look(ctx context.Context, own archive.Name, may bool) (st *inventory, err error) {
+	s.marks, _ = s.Keeper.mark(marks{}) // The pauses are saved even if the store fails. compare reports errors.
+	s.mu.Lock()
+	s.lookingSince = time.Now()
+	s.mu.Unlock()
+	var incomplete error
+	defer func() { s.endLook(ctx, cmp.Or(err, incomplete)) }()
 	files, err := s.Store.List(ctx)
+	if errors.Is(err, fs.ErrNotExist) {
+		s.setNewest(own, stored{}, false)
+	}
 	if err != nil {
 		return nil, err
 	}
-	st := s.takeInventory(ctx, own, files)
+	all := s.readManifests(ctx, own, files)
+	incomplete = s.compare(ctx, all, may)
+	st = s.takeInventory(ctx, own, files)
 	s.recordOldest(own, st)
-	var newest archive.Name
-	var bytes int64
-	for _, f := range files {
-		n, ok := archive.ParseName(f.Name)
-		if _, misdated := s.misdated[n]; ok && n.SameHistory(own) && !misdated && n.Made.After(newest.Made) {
-			newest, bytes = n, f.Size
+	var newest stored
+	for _, b := range all {
+		if _, misdated := s.misdated[b.Name]; misdated || b.lost || !b.SameHistory(own) {
+			continue
+		}
+		if s.verifyNewest(ctx, own, b) && !isDamaged(b.err) {
+			newest = b
+			break
 		}
 	}
-	s.setNewest(newest, bytes)
+	s.setNewest(own, newest, slices.ContainsFunc(all, func(b stored) bool { return b.lost && b.Name == s.last.Name }))
 	return st, nil
 }
 
-// verifyNewest verifies the newest backup if this node made it before its last restart. The node may have been killed
-// before it could verify the backup. An unreadable backup is forgotten, so that a new one is made. A damaged backup is
-// also removed.
-func (s *Schedule) verifyNewest(ctx context.Context, own archive.Name) {
+func (s *Schedule) endLook(ctx context.Context, err error) {
+	why := ""
+	if err != nil && ctx.Err() == nil {
+		why = publicFailureReason(err)
+		s.nextLook = earlier(s.nextLook, s.listedAt.Add(minRetryDelay))
+		if why != s.unchecked {
+			s.Logger.WarnContext(ctx, "the stored backups cannot be checked", "error", err)
+		}
+	}
 	s.mu.Lock()
-	newest := s.newest
-	s.mu.Unlock()
-	if newest.Node != own.Node || newest == s.lastVerified {
-		return
+	defer s.mu.Unlock()
+	s.lookingSince, s.unchecked = time.Time{}, why
+}
+
+// verifyNewest verifies the newest backup if this node made it before its last restart. The node may have been killed
+// before it could verify the backup. It returns false for an unreadable backup, so that a new one is made. A damaged
+// backup is also removed.
+func (s *Schedule) verifyNewest(ctx context.Context, own archive.Name, b stored) bool {
+	newest := b.Name
+	if newest.Node != own.Node || !newest.Made.After(s.lastVerified.Made) {
+		return true
 	}
 	c, err := s.Store.Open(ctx, newest.String())
 	if err == nil {
@@ -268,7 +360,7 @@ func (s *Schedule) verifyNewest(ctx context.Context, own archive.Name) {
 	}
 	if err == nil {
 		s.lastVerified = newest
-		return
+		return true
 	}
 	s.Logger.ErrorContext(ctx, "the newest backup cannot be read", "file", newest.String(), "error", err)
 	if isDamaged(err) {
@@ -276,7 +368,7 @@ func (s *Schedule) verifyNewest(ctx context.Context, own archive.Name) {
 			s.Logger.WarnContext(ctx, "a damaged backup could not be removed", "file", newest.String(), "error", err)
 		}
 	}
-	s.setNewest(archive.Name{}, 0)
+	return false
 }
 
 // verify reads and verifies a whole backup. A read failure is returned as the store's own error, because it does not
@@ -314,14 +406,24 @@ func isDamaged(err error) bool {
 	return errors.Is(err, archive.ErrFile) || errors.Is(err, fsm.ErrSnapshot)
 }
 
-// setNewest records the newest backup. A backup that is newer than the previous newest clears the last failure.
-func (s *Schedule) setNewest(newest archive.Name, bytes int64) {
+// setNewest records the newest backup in the store. A new one clears the last failure. lastLost says that the last
+// backup has turned out to belong to a lost history.
+func (s *Schedule) setNewest(own archive.Name, newest stored, lastLost bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if newest.Made.After(s.newest.Made) {
-		s.failure = ""
+	if lastLost || !s.last.SameHistory(own) || s.last.IsFuture(own.Made) {
+		s.last = stored{}
 	}
-	s.newest, s.newestSize, s.foreignBackups = newest, bytes, 0
+	if newest.Made.After(s.last.Made) && s.hasCurrent(own) && s.isGone() {
+		s.replaced = own.Made.Truncate(s.Every)
+	}
+	if !newest.Made.Before(s.last.Made) {
+		if newest.Made.After(s.newest.Made) || newest.Made.After(s.last.Made) {
+			s.failure, s.extraFailure, s.failedAttempts = "", "", 0
+		}
+		s.last = newest
+	}
+	s.newest, s.foreignBackups = newest, 0
 }
 
 // save makes a backup. The backup counts only after it has been read back and verified.
@@ -350,7 +452,7 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 		return err
 	}
 	s.lastVerified = own
-	s.setNewest(own, bytes)
+	s.setNewest(own, stored{Name: own, size: bytes, manifest: written}, false)
 	s.OnEvent(EventSaved, own.String())
 	s.Logger.InfoContext(ctx, "a backup was created and verified",
 		"file", own.String(), "bytes", bytes, "keys", written.Keys, "index", written.Index, "took",
@@ -360,15 +462,20 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 
 // recordFailure records a failed attempt and delays the next attempt with exponential backoff. An attempt that ended
 // because the node was sealed or stopped does not count as a failure.
-func (s *Schedule) recordFailure(ctx context.Context, now time.Time, err error) {
+func (s *Schedule) recordFailure(ctx context.Context, now time.Time, err error, scheduled bool) {
 	if ctx.Err() != nil || kms.CodeOf(err) == kms.CodeSealed {
+		s.nextLook = now
 		return
 	}
 	wait := min(minRetryDelay<<min(s.failedAttempts, 10), maxRetryDelay)
 	s.failedAttempts++
 	s.nextAttempt = now.Add(wait)
 	s.mu.Lock()
-	s.failure = publicFailureReason(err)
+	if scheduled {
+		s.failure = publicFailureReason(err)
+	} else {
+		s.extraFailure = publicFailureReason(err)
+	}
 	s.mu.Unlock()
 	s.Logger.ErrorContext(ctx, "no backup was made", "error", err, "next_attempt_in", wait)
 }
@@ -386,6 +493,8 @@ func publicFailureReason(err error) string {
 		return "the backup destination does not exist"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &network):
 		return "the backup destination does not respond"
+	case errors.Is(err, store.ErrRegion):
+		return "the bucket is in another region; the node's log has the value for AWS_REGION"
 	case isDamaged(err):
 		return "the backup could not be read back"
 	}

@@ -47,6 +47,7 @@ func keeper(t *testing.T, name string) *Keeper {
 	}
 	state.Apply(&raft.Log{Index: 1, Type: raft.LogCommand, Data: data})
 	k := &Keeper{FSM: state, Catalog: catalog.New(state, "aws", slog.New(slog.DiscardHandler)), ClusterID: func() string { return clusterID }, Name: name, Version: "1"}
+	k.MarksFile = filepath.Join(t.TempDir(), "marks")
 	if err := k.Catalog.Unseal(t.Context(), barrier); err != nil {
 		t.Fatal(err)
 	}

@@ -82,6 +82,8 @@ type Cluster interface {
 	// to the function read. Afterwards it discards the upload, unless that function asks to keep it.
 	ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
+	// AfterMerge asks for a backup after any merge. If the merge was complete, retention may remove its source.
+	AfterMerge(ctx context.Context, from *fsm.View, complete bool) error
 	// NoteMerged records that all of a data directory was merged. The proof is that of the directory's backup.
 	NoteMerged(ctx context.Context, proof []byte) error
 	// MergedUpTo returns the highest index of a state of the epoch that was left behind and merged whole, or 0.

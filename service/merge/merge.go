@@ -191,6 +191,10 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 	if err := m.closeOutdated(ctx); err != nil {
 		return nil, errUnfinished(err)
 	}
+	complete := m.selected.selectsAll() && !done.Incomplete && done.Unreadable == 0
+	if err := m.request.Cluster.AfterMerge(ctx, m.backup.State(), complete); err != nil {
+		return nil, errUnfinished(err)
+	}
 	done.Merged = true
 	return done.response(), nil
 }

@@ -189,6 +189,9 @@ func (m fakeCluster) OpenPrevious(context.Context, string) (*ceremony.SnapshotAn
 	return m.SaveSnapshot(""), nil
 }
 
+// AfterMerge implements gate.Cluster.
+func (fakeCluster) AfterMerge(context.Context, *fsm.View, bool) error { return nil }
+
 // NoteMerged implements gate.Cluster.
 func (fakeCluster) NoteMerged(context.Context, []byte) error { return nil }
 

@@ -24,7 +24,7 @@ type Change struct {
 
 // bookkeeping lists the transactions that need no audit record. It is independent of the product's list on purpose.
 var bookkeeping = []string{"audit.anchored", "time.noted", "restore.staged", "restore.dropped",
-	"key.usage_noted", "access_key.usage_noted", "object.usage_noted"}
+	"key.usage_noted", "access_key.usage_noted", "object.usage_noted", "backups.marked"}
 
 // IsIntent reports whether a line is the record that precedes a proposal, or its withdrawal.
 func IsIntent(line []byte) bool { return bytes.Contains(line, []byte(`"eventName":"AuditIntent`)) }

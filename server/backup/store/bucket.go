@@ -109,6 +109,10 @@ func (b *Bucket) wrapError(name string, err error) error {
 		case http.StatusPreconditionFailed:
 			r.kind = fs.ErrExist
 		}
+		if remedy := regionRemedy(answer, b.client.Options().Region); remedy != "" {
+			r.message += " (" + remedy + ")"
+			r.kind = errors.Join(r.kind, ErrRegion)
+		}
 	}
 	return r
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // This file handles the differences between the S3 services of different vendors.
@@ -44,6 +45,26 @@ var remedies = map[string]string{
 	"SecondLevelDomainForbidden": "set " + pathStyleVariable + "=false", // Alibaba OSS
 	"ExpiredToken": "use AWS_WEB_IDENTITY_TOKEN_FILE or a credential_process, so that the credentials " +
 		"are renewed automatically",
+}
+
+// ErrRegion means that the bucket is not in the configured region.
+var ErrRegion = errors.New("the bucket is in another region")
+
+var regionPattern = text.Pattern(`^[\w-]{1,64}$`)
+
+// regionRemedy returns advice if a response says that the bucket is not in the region used.
+func regionRemedy(answer *awshttp.ResponseError, used string) string {
+	moved := answer.HTTPStatusCode() == http.StatusMovedPermanently
+	if !moved && answer.HTTPStatusCode() != http.StatusBadRequest {
+		return ""
+	}
+	switch region := answer.Response.Header.Get("X-Amz-Bucket-Region"); {
+	case region != used && regionPattern().MatchString(region):
+		return fmt.Sprintf("the bucket is in %s, not %s: set AWS_REGION=%[1]s", region, used)
+	case moved && region != used:
+		return "the bucket may not be in " + used + ": set AWS_REGION to its region"
+	}
+	return ""
 }
 
 // signer leaves Accept-Encoding out of the signature, as the AWS CLI does. Google's front end and some proxies rewrite

@@ -224,6 +224,9 @@ from those nodes. Then destroy the old shares.`,
 				if len(answer.Missed) > 0 {
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
 				}
+				fmt.Fprint(w, "\nKeep the old shares for as long as you keep backups from before this rekey.\n"+
+					"The new shares cannot decrypt them. Unless 'lockstep status' shows a new backup\n"+
+					"shortly, take one: 'lockstep operator snapshot save after-rekey.backup'.\n")
 				for _, site := range answer.Unmerged {
 					fmt.Fprintf(w, "\nKeep the old shares: %s is not merged yet.\nOnly the old shares can decrypt "+
 						"the unmerged data.\n  %s\n", cli.Cell(sitename.Or(site, "data from before a rejoin")),

@@ -17,7 +17,7 @@ func formatBackup(b *ceremony.BackupAnswer, unknown bool, now time.Time) string 
 		return "none scheduled"
 	case b.AwaitsRelease && b.Made == nil:
 		return "none until the restore is released"
-	case b.Made == nil && b.Failure != "": // The destination may have backups that the node cannot list.
+	case b.Made == nil && (b.Failure != "" || b.Trouble != "" || b.Gone):
 		return "none found"
 	case b.Made == nil:
 		return "none yet"

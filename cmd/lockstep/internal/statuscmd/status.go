@@ -103,7 +103,8 @@ func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 // addCollected adds the notices about disks and certificates, unless the metrics of all members were read.
 func (c *commands) addCollected(ctx context.Context, r *status.Report, members []kms.Member) {
 	unread := func(n *status.Reported) bool { return n.Health != nil && n.Sample == nil }
-	if members == nil || !r.Writes || len(members) <= len(r.Nodes) && !slices.ContainsFunc(r.Nodes, unread) {
+	complete := len(members) <= len(r.Nodes) && !slices.ContainsFunc(r.Nodes, unread) && r.MergeAdvice() == ""
+	if members == nil || !r.Writes || complete {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
@@ -206,6 +207,9 @@ func printReport(w io.Writer, r *status.Report) {
 		for _, text := range r.Warnings {
 			fmt.Fprintf(w, "! %s\n", text)
 		}
+	}
+	if advice := r.MergeAdvice(); advice != "" {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(cli.Wrap("Lost changes: "+cli.Cell(advice), 80), "\n"))
 	}
 	if hidden {
 		fmt.Fprint(w, "\nLeases, audit log, keys and approvals come from the nodes' metrics, which need their "+

@@ -1,0 +1,105 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// BackupAhead is the check for a backup with changes that the cluster has lost.
+const BackupAhead = "backup_ahead"
+
+const saveManually = "'lockstep operator snapshot save lockstep.backup'"
+
+// backupReminders is the part of Advice for the reminders about backups.
+var backupReminders = map[string]string{
+	BackupAhead: "the nodes may have been reverted. The backup is kept until you merge it completely: " +
+		"'lockstep operator snapshot merge FILE'",
+	"backup_none": "take one now, and store it on another machine: " + saveManually + ". This reminder ends with " +
+		"the first scheduled backup, which needs backup.schedule and backup.to on every node",
+	"backup_gone": "unless a job moved the file, check the destination (backup.to) and take a backup: " + saveManually,
+	"backup_shares": "keep the old shares. If no new backup appears within a minute, check the node's log and take " +
+		"one: " + saveManually,
+	"backup_trouble": "check the node's log, and repair or mount the destination (backup.to). Meanwhile: " +
+		saveManually,
+}
+
+func init() { maps.Copy(Advice, backupReminders) }
+
+// remindOfBackups compares the backups with the cluster, given the health of its current nodes.
+func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
+	var ahead *wire.HealthAnswer
+	hasKeys := false
+	for _, count := range r.Keys { // Before release 6, only the metrics tell.
+		hasKeys = hasKeys || count > 0
+	}
+	for _, h := range nodes {
+		hasKeys = hasKeys || h.HasKeys
+		// Names sort by date, and merging the newest backup also settles its predecessors.
+		if b := h.Backup; b != nil && b.Ahead != "" && (ahead == nil || b.Ahead > ahead.Backup.Ahead) {
+			ahead = h
+		}
+	}
+	if ahead != nil {
+		r.remindToMerge(ahead)
+	}
+	for _, h := range nodes {
+		switch b := h.Backup; {
+		case b == nil || b.Failure != "" || b.AwaitsRelease:
+		case b.Trouble != "":
+			r.Warn("backup_trouble", "%s: backups cannot be checked or updated: %s", h.Name, b.Trouble)
+		case b.Gone:
+			r.Warn("backup_gone", "%s: the last backup is missing or damaged", h.Name)
+		}
+	}
+	explained := slices.ContainsFunc(r.Findings, func(f kms.Finding) bool {
+		return slices.Contains([]string{"backup", "backup_held", "backup_trouble", "backup_gone"}, f.Check)
+	})
+	switch b := r.Backup; {
+	case b != nil && b.OldShares:
+		r.Warn("backup_shares", "the newest scheduled backup needs the key shares from before the %s", "rekey")
+	case hasKeys && noBackupFound(b) && !explained:
+		r.Warn("backup_none", "the cluster has keys, but no scheduled backup was %s", "found")
+	}
+}
+
+func (r *Report) remindToMerge(h *wire.HealthAnswer) {
+	r.Warn(BackupAhead, "a backup that %s found has changes that the cluster has lost", h.Name)
+	at := cmp.Or(h.Backup.Destination, "s3://BUCKET/PREFIX")
+	f := &r.Findings[len(r.Findings)-1]
+	f.Advice = withFile(f.Advice, strings.TrimSuffix(at, "/")+"/"+h.Backup.Ahead)
+	if !strings.HasPrefix(at, "s3://") {
+		f.Advice += ". That path is on " + h.Name
+	}
+}
+
+func withFile(advice, path string) string {
+	return strings.Replace(advice, "FILE", text.ShellWord(path), 1)
+}
+
+// MergeAdvice returns the advice for a backup that is ahead of the cluster, or "".
+func (r *Report) MergeAdvice() string {
+	if i := slices.IndexFunc(r.Findings, isBackupAhead); i >= 0 {
+		return r.Findings[i].Advice
+	}
+	return ""
+}
+
+func isBackupAhead(f kms.Finding) bool { return f.Check == BackupAhead }
+
+// collectBackupAhead prefers the reminder in the cluster status, which covers all members and may name a bucket.
+func (r *Report) collectBackupAhead(a *kms.ClusterStatusAnswer) {
+	i := slices.IndexFunc(a.Findings, isBackupAhead)
+	if i < 0 {
+		return
+	}
+	if r.MergeAdvice() == "" {
+		r.Warn(BackupAhead, "%s", a.Findings[i].Text)
+	}
+	r.Findings[slices.IndexFunc(r.Findings, isBackupAhead)].Advice = a.Findings[i].Advice
+}

@@ -1,0 +1,140 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
+)
+
+// manifestTime limits how long one look reads manifests, so that a large bucket cannot delay a backup.
+const manifestTime = 30 * time.Second
+
+// stored is a scheduled backup in the store.
+type stored struct {
+	archive.Name
+	size     int64
+	manifest *archive.Manifest // nil if it was not read
+	err      error             // why it could not be read
+	lost     bool              // it has changes that the cluster has lost, whether or not they were merged since
+}
+
+// readManifests returns the cluster's backups since its last restore, newest first. Files never change, so only the
+// newest is read again.
+func (s *Schedule) readManifests(ctx context.Context, own archive.Name, files []store.File) (all []stored) {
+	restore, _ := s.Keeper.FSM.View().Restored()
+	known, began := s.manifests, time.Now()
+	s.manifests = map[store.File]*archive.Manifest{}
+	for _, f := range slices.Backward(files) {
+		n, ok := archive.ParseName(f.Name)
+		if !ok || n.Cluster != own.Cluster || n.Epoch < restore.Epoch || n.Epoch > own.Epoch {
+			continue
+		}
+		b := stored{Name: n, size: f.Size, manifest: known[f]}
+		if n == s.newest.Name || b.manifest == nil && time.Since(began) < manifestTime {
+			b.manifest, b.err = ReadManifest(ctx, s.Store, n)
+		}
+		if !errors.Is(b.err, fs.ErrNotExist) {
+			s.manifests[f] = b.manifest
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// compare marks the backups that are ahead of the cluster, and protects them from retention until they are merged. It
+// also protects those that it cannot judge. The error says why the comparison is incomplete.
+func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incomplete error) {
+	v := s.Keeper.FSM.View()
+	beyond := func(b stored) bool {
+		return b.manifest != nil && b.manifest.Epoch == v.Epoch() && b.manifest.Index > v.Index()
+	}
+	// The manifests were read first, so a confirmed view has reached every backup of its own history.
+	confirmed := may && slices.ContainsFunc(all, beyond) && s.Confirm(ctx) == nil
+	v = s.Keeper.FSM.View()
+	known, unsure := s.Keeper.mark(marks{})
+	setBack, _ := v.Revision(fsm.KindRestore, fsm.SetBackID)
+	pauses := slices.DeleteFunc(known.Pauses, func(p span) bool { return p.SetBack != setBack || p.Epoch != v.Epoch() })
+	var add marks
+	var ahead []stored
+	s.protected, s.undecided = map[archive.Name]bool{}, false
+	for i, b := range all {
+		m := b.manifest
+		if m == nil {
+			s.protected[b.Name] = !isDamaged(b.err)
+			if b.Epoch == v.Epoch() && !isDamaged(b.err) {
+				incomplete = cmp.Or(incomplete, b.err)
+			}
+			continue
+		}
+		state := spanOf(m.Epoch, m.Index, m.LogTime)
+		switch {
+		case anyHas(known.Ahead, m):
+		case beyond(b) && !confirmed:
+			s.protected[b.Name], s.undecided = true, true
+			continue
+		case beyond(b) || anyHas(pauses, m):
+			add.Ahead = append(add.Ahead, state)
+		default:
+			s.protected[b.Name] = unsure != nil
+			continue
+		}
+		all[i].lost = true
+		if isMerged(v, known, m) {
+			add.Merged = append(add.Merged, state)
+		} else {
+			s.protected[b.Name], ahead = true, append(ahead, b)
+		}
+	}
+	if len(ahead) > len(s.ahead) {
+		s.Logger.WarnContext(ctx, "a backup has changes that the cluster has lost; it is kept until you merge it",
+			"file", store.Join(s.To, ahead[0].String()))
+	}
+	s.marks, unsure = s.Keeper.mark(add)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ahead = ahead
+	if unsure != nil { // Not wrapped, because it says nothing about the destination.
+		return errors.New(s.Keeper.MarksFile + ": " + unsure.Error())
+	}
+	return incomplete
+}
+
+func isMerged(v *fsm.View, known marks, m *archive.Manifest) bool {
+	_, announced := v.Txn(mergeNotice(m.Digest), [32]byte{})
+	return announced || anyHas(known.Merged, m)
+}
+
+// hasOldShares reports whether the key shares were replaced after the backup, whose manifest may be nil.
+func hasOldShares(v *fsm.View, m *archive.Manifest) bool {
+	if m == nil || m.Epoch != v.Epoch() || m.Index >= v.Index() {
+		return false
+	}
+	c, err := archive.SealConfig(v)
+	return err == nil && c.SetID != m.SetID
+}
+
+// needsExtra reports whether a period that has had its backup needs another.
+func (s *Schedule) needsExtra(own archive.Name, leads bool) bool {
+	m := s.last.manifest
+	mergedSince := func(end span) bool { return m != nil && m.Epoch == end.Epoch && m.Index < end.Index }
+	return hasOldShares(s.Keeper.FSM.View(), m) || slices.ContainsFunc(s.marks.LastMerge, mergedSince) ||
+		s.isGone() && !s.replaced.Equal(own.Made.Truncate(s.Every)) && (leads || s.last.Node == own.Node)
+}
+
+// isGone reports whether the last backup has left the store.
+func (s *Schedule) isGone() bool { return s.last.Made.After(s.newest.Made) }
+
+// HasKeys reports whether a state has keys, secrets or KMIP objects.
+func HasKeys(v *fsm.View) (has bool) {
+	for _, kind := range []fsm.Kind{fsm.KindKey, fsm.KindObject} { // Every secret has a key.
+		v.Ascend(kind, "", func(fsm.ID, fsm.Record) bool { has = true; return false })
+	}
+	return has
+}

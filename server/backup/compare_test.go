@@ -1,0 +1,293 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
+)
+
+// site is a cluster whose nodes share one state machine, and whose clock the test drives.
+type site struct {
+	*testing.T
+	first *Keeper
+	state *fsm.FSM
+	term  uint64
+	dir   string
+}
+
+func onSite(t *testing.T, level uint32, test func(*site)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &site{T: t, first: keeper(t, "a"), dir: t.TempDir()}
+		c.boot(c.first.FSM.View())
+		for l := uint32(2); l <= level; l++ {
+			c.put(fsm.KindLevel, fsm.LevelID(l), []byte{0})
+		}
+		test(c)
+	})
+}
+
+func (c *site) must(err error) {
+	if c.Helper(); err != nil {
+		c.Fatal(err)
+	}
+}
+
+// boot starts the state machine from a snapshot, in a new term.
+func (c *site) boot(v *fsm.View) {
+	var b strings.Builder
+	c.must(v.WriteSnapshot(&b))
+	c.state = fsm.New(fsm.Options{})
+	c.must(c.state.Restore(io.NopCloser(strings.NewReader(b.String()))))
+	c.term++
+}
+
+func (c *site) propose(_ context.Context, txn *fsm.Txn) (fsm.Outcome, error) {
+	pass(time.Second)
+	data, err := fsm.EncodeBatch(time.Now().UnixMilli(), []fsm.Txn{*txn})
+	c.must(err)
+	return c.state.Apply(&raft.Log{Index: c.state.View().Index() + 1, Term: c.term, Data: data}).([]fsm.Outcome)[0], nil
+}
+
+func (c *site) put(kind fsm.Kind, id fsm.ID, body []byte) {
+	txn := &fsm.Txn{Event: "test", Based: time.Now().UnixMilli(),
+		Writes: []fsm.Write{{Kind: kind, ID: id, Revision: c.state.View().NextRevision(kind, id), Body: body}}}
+	rand.Read(txn.ID[:])
+	if out, _ := c.propose(c.Context(), txn); out.Status != fsm.Applied {
+		c.Fatalf("%+v", out)
+	}
+}
+
+func (c *site) write(n int) {
+	for range n {
+		c.put(fsm.KindNode, "*test", []byte{0})
+	}
+}
+
+// node starts a node. An empty marksFile stands for a new disk.
+func (c *site) node(name string, leads bool, marksFile string) *node {
+	if marksFile == "" {
+		marksFile = filepath.Join(c.TempDir(), "marks")
+	}
+	n := newNode(c.T, name, store.Directory{Path: c.dir}, leads)
+	n.To, n.Confirm = c.dir, func(context.Context) error { return nil }
+	n.Keeper = &Keeper{FSM: c.state, Catalog: c.first.Catalog, ClusterID: c.first.ClusterID, Name: name,
+		Propose: c.propose, LogNow: func() int64 { return time.Now().UnixMilli() }, MarksFile: marksFile,
+		Logger: slog.New(slog.DiscardHandler)}
+	return n
+}
+
+func (c *site) after(d time.Duration, nodes ...*node) {
+	pass(d)
+	for _, n := range nodes {
+		n.Look(c.Context())
+	}
+}
+
+func (c *site) days(count int, n *node) {
+	for range count {
+		c.write(2)
+		c.after(24*time.Hour, n)
+	}
+}
+
+// lose backs up for some days, and reverts the cluster. It returns the last backup and its state.
+func (c *site) lose(days int) (string, *fsm.View) {
+	image, n := c.state.View(), c.node("a", true, "")
+	c.days(days, n)
+	lost := c.state.View()
+	c.boot(image)
+	return n.newest.String(), lost
+}
+
+func (c *site) has(file string) bool {
+	_, err := os.Stat(filepath.Join(c.dir, file))
+	return err == nil
+}
+
+func (c *site) ahead(n *node, want string) {
+	if c.Helper(); n.State().Ahead != want || want != "" && !c.has(want) {
+		c.Fatalf("want %q to be ahead: %+v, files %q", want, n.State(), made(c.T, c.dir))
+	}
+}
+
+func (c *site) count(want int) {
+	if c.Helper(); len(made(c.T, c.dir)) != want {
+		c.Fatalf("got %q, want %d", made(c.T, c.dir), want)
+	}
+}
+
+func TestAheadUntilMerged(t *testing.T) {
+	for _, level := range []uint32{5, 6} {
+		onSite(t, level, func(c *site) {
+			file, lost := c.lose(1)
+			// The leader is sealed and cannot read the destination. It overtakes the backup, and restarts.
+			n := c.node("a", true, "")
+			n.may.Store(false)
+			n.Store = store.Directory{Path: filepath.Join(c.dir, "missing")}
+			c.write(20)
+			c.after(time.Second, n)
+			c.boot(c.state.View())
+			n = c.node("a", true, n.Keeper.MarksFile)
+			c.days(6, n)
+			c.ahead(n, file)
+			other := c.node("b", false, "").Keeper
+			c.must(other.AfterMerge(c.Context(), lost, false))
+			c.days(1, n)
+			c.ahead(n, file)
+			c.must(other.AfterMerge(c.Context(), lost, true))
+			c.ahead(n, "")
+			c.after(relistInterval, n)
+			c.after(time.Hour)
+			c.days(1, n)
+			if _, replicated := c.state.View().Get(fsm.KindRestore, marksID); c.has(file) || replicated != (level == 6) {
+				c.Errorf("level %d: kept %v, replicated %v", level, c.has(file), replicated)
+			}
+		})
+	}
+}
+
+func TestAheadOnANodeThatReturnsLate(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		file, _ := c.lose(1)
+		leader := c.node("b", true, "")
+		leader.Store = store.Directory{Path: c.TempDir()}
+		c.days(9, leader)
+		c.boot(c.state.View())
+		n := c.node("a", false, "")
+		c.after(0, n)
+		c.ahead(n, file)
+	})
+}
+
+func TestAheadNeedsAConfirmedIndex(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		file, _ := c.lose(1)
+		n := c.node("a", false, "")
+		n.Confirm = func(context.Context) error { return errors.New("still applying the log") }
+		c.after(0, n)
+		c.ahead(n, "")
+		n = c.node("a", false, "")
+		c.after(0, n)
+		c.ahead(n, file)
+	})
+}
+
+func TestAheadOfTwoLostHistories(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		first, firstState := c.lose(2)
+		second, secondState := c.lose(3)
+		n := c.node("a", true, "")
+		c.days(1, n)
+		c.ahead(n, second)
+		c.must(n.Keeper.AfterMerge(c.Context(), secondState, true))
+		c.ahead(n, first)
+		c.must(n.Keeper.AfterMerge(c.Context(), firstState, true))
+		c.ahead(n, "")
+	})
+}
+
+func TestNothingIsAheadAfterASetBack(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		n := c.node("a", true, "")
+		jump := time.Now().Add(1000 * time.Hour).UnixMilli()
+		c.state.Apply(&raft.Log{Index: c.state.View().Index() + 1, Data: fsm.EncodeDropTombstones(jump)})
+		_, err := c.propose(c.Context(), &fsm.Txn{ID: fsm.TxnID{9}, Event: "test", Based: jump,
+			Writes: []fsm.Write{{Kind: fsm.KindRestore, ID: fsm.SetBackID, Revision: 99, Body: []byte{0}}}})
+		c.must(err)
+		c.days(3, n)
+		c.ahead(n, "")
+	})
+}
+
+func TestExtraBackups(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		n := c.node("a", true, "")
+		c.after(0, n)
+		config, err := archive.SealConfig(c.state.View())
+		c.must(err)
+		config.SetID[0]++
+		body, err := config.Encode()
+		c.must(err)
+		old, _ := c.state.View().Get(fsm.KindSealConfig, seal.RecordID)
+		c.put(fsm.KindSealConfig, seal.RecordID, body)
+		if own := n.newest.Name; !n.State().OldShares || !n.needsExtra(own, true) {
+			c.Errorf("after a rekey: %+v", n.State())
+		}
+		c.put(fsm.KindSealConfig, seal.RecordID, old.Body)
+		for i := range 3 { // Each time, another leader takes over before the backup.
+			c.write(1)
+			c.must(n.Keeper.AfterMerge(c.Context(), c.state.View(), false))
+			n = c.node("b", true, "")
+			n.Retain = time.Hour
+			c.after(2*time.Hour, n)
+			c.after(time.Hour, n)
+			c.count(2 + i)
+		}
+	})
+}
+
+func TestGoneBackup(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		a, b := c.node("a", true, ""), c.node("b", false, "")
+		c.after(0, a, b)
+		c.must(os.RemoveAll(c.dir))
+		c.after(10*time.Minute, a, b)
+		if s := a.State(); s.Made != nil || !s.Gone || s.Trouble == "" || s.Failure != "" {
+			c.Errorf("without the directory: %+v", s)
+		}
+		c.must(os.Mkdir(c.dir, 0o700))
+		c.after(time.Minute, a, b)
+		if s := a.State(); s.Made == nil || s.Gone || s.Trouble != "" {
+			c.Fatalf("with the directory: %+v", s)
+		}
+		c.must(os.Remove(filepath.Join(c.dir, a.newest.String())))
+		for range 20 {
+			c.after(10*time.Minute, a, b)
+			if s := b.State(); s.Made != nil || !s.Gone || s.OverdueSeconds != 0 {
+				c.Fatalf("after the second loss: %+v", s)
+			}
+		}
+		c.days(1, a)
+		c.count(1)
+	})
+}
+
+func TestUnreadManifestsAreKept(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		c.days(3, c.node("b", true, ""))
+		n := c.node("a", true, "")
+		n.Retain = time.Hour
+		n.Store = &failingStore{Directory: store.Directory{Path: c.dir}, down: true}
+		c.days(1, n)
+		if c.count(4); n.State().Trouble == "" {
+			c.Errorf("%+v", n.State())
+		}
+	})
+}
+
+func FuzzMarks(f *testing.F) {
+	f.Add(marks{Ahead: []span{spanOf(1, 2, 3)}}.encode())
+	f.Fuzz(func(t *testing.T, body []byte) {
+		m, _ := decodeMarks(body)
+		m = m.with(m)
+		if body = m.encode(); len(body) > fsm.MaxBody || !slices.Equal(body, m.with(m).encode()) {
+			t.Errorf("the marks are too large or do not converge: %+v", m)
+		}
+	})
+}

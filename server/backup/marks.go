@@ -1,0 +1,192 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+)
+
+const (
+	marksID    fsm.ID = "backups" // the KindRestore record that holds the marks
+	eventMarks        = "backups.marked"
+	maxSpans          = 1024 // per list, so that the marks fit into a record
+)
+
+// span selects the states of an epoch whose log time is from From to To, inclusive.
+type span struct {
+	_        struct{} `cbor:",toarray"`
+	Epoch    uint64
+	From, To int64
+	Index    uint64 // if not 0, only the state with this index
+	SetBack  uint64 // see fsm.Pause
+}
+
+func spanOf(epoch, index uint64, logTime int64) span {
+	return span{Epoch: epoch, From: logTime, To: logTime, Index: index}
+}
+
+func (s span) has(m *archive.Manifest) bool {
+	return s.Epoch == m.Epoch && s.From <= m.LogTime && m.LogTime <= s.To && (s.Index == 0 || s.Index == m.Index)
+}
+
+func anyHas(all []span, m *archive.Manifest) bool {
+	return slices.ContainsFunc(all, func(s span) bool { return s.has(m) })
+}
+
+// union returns the latest spans of both lists, in order.
+func union(a, b []span, limit int) []span {
+	all := slices.Concat(a, b)
+	slices.SortFunc(all, func(x, y span) int {
+		return cmp.Or(cmp.Compare(x.Epoch, y.Epoch), cmp.Compare(x.From, y.From), cmp.Compare(x.To, y.To),
+			cmp.Compare(x.Index, y.Index), cmp.Compare(x.SetBack, y.SetBack))
+	})
+	all = slices.Compact(all)
+	return all[max(0, len(all)-limit):]
+}
+
+// marks says which backups have changes that the cluster has lost. See DESIGN.md.
+type marks struct {
+	Pauses    []span `cbor:"1,keyasint,omitempty"` // log time that this history has skipped
+	Ahead     []span `cbor:"2,keyasint,omitempty"` // backups that were found to be ahead
+	Merged    []span `cbor:"3,keyasint,omitempty"` // states that were merged completely
+	LastMerge []span `cbor:"4,keyasint,omitempty"` // the epoch and index at which the last merge ended, if any
+}
+
+func (m marks) with(o marks) marks {
+	return marks{union(m.Pauses, o.Pauses, fsm.MaxPauses), union(m.Ahead, o.Ahead, maxSpans),
+		union(m.Merged, o.Merged, maxSpans), union(m.LastMerge, o.LastMerge, 1)}
+}
+
+func (m marks) encode() []byte {
+	body, _ := cbor.Marshal(m) // Lists of numbers always encode.
+	return body
+}
+
+func decodeMarks(body []byte) (m marks, err error) {
+	if body != nil {
+		err = cbor.Unmarshal(body, &m)
+	}
+	return m, err
+}
+
+func marksIn(v *fsm.View) (marks, error) {
+	r, _ := v.Get(fsm.KindRestore, marksID)
+	return decodeMarks(r.Body)
+}
+
+// mark adds to this node's marks, and returns them together with the cluster's. The result is usable after an error,
+// but may be incomplete or not durable.
+func (k *Keeper) mark(add marks) (marks, error) {
+	for _, p := range k.FSM.Pauses() {
+		add.Pauses = append(add.Pauses, span{Epoch: p.Epoch, From: p.After + 1, To: p.Before - 1, SetBack: p.SetBack})
+	}
+	k.marking.Lock()
+	defer k.marking.Unlock()
+	body, err := os.ReadFile(k.MarksFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	saved, damaged := decodeMarks(body)
+	shared, unreadable := marksIn(k.FSM.View())
+	k.marks = k.marks.with(saved).with(add)
+	err = errors.Join(err, damaged, unreadable)
+	if next := k.marks.encode(); err == nil && !bytes.Equal(next, body) {
+		err = replaceFile(k.MarksFile, next)
+	}
+	return shared.with(k.marks), err
+}
+
+func replaceFile(path string, content []byte) error {
+	f, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err = errors.Join(err, platform.Sync(f), f.Close()); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(f.Name(), path), platform.SyncDir(filepath.Dir(path)))
+}
+
+// replicate adds to the cluster's marks, if its level allows that.
+func (k *Keeper) replicate(ctx context.Context, add marks) (err error) {
+	for range 5 { // Other nodes may be adding theirs.
+		v := k.FSM.View()
+		old, _ := v.Get(fsm.KindRestore, marksID)
+		shared, unreadable := decodeMarks(old.Body)
+		body := shared.with(add).encode()
+		if unreadable != nil || !level.Taken(v, level.BackupMarks) || bytes.Equal(body, old.Body) {
+			return unreadable
+		}
+		_, err = k.write(ctx, eventMarks, []fsm.Guard{{Kind: fsm.KindRestore, ID: marksID, Revision: old.Revision}},
+			fsm.Write{Kind: fsm.KindRestore, ID: marksID, Revision: v.NextRevision(fsm.KindRestore, marksID),
+				Body: body})
+		if kms.CodeOf(err) != kms.CodeConflict {
+			break
+		}
+	}
+	return err
+}
+
+// AfterMerge implements gate.Cluster.
+func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) error {
+	v := k.FSM.View()
+	add := marks{LastMerge: []span{{Epoch: v.Epoch(), Index: v.Index()}}}
+	if complete {
+		add.Merged = historyOf(from)
+	}
+	if level.Taken(v, level.BackupMarks) {
+		return k.replicate(ctx, add)
+	}
+	defer k.merges.Add(1)
+	if _, err := k.mark(add); err != nil {
+		k.Logger.WarnContext(ctx, "the backup marks could not be saved", "error", err)
+	}
+	if !complete {
+		return nil
+	}
+	notice := &fsm.Txn{ID: mergeNotice(from.Summary().Digest), Event: eventMarks, Based: k.LogNow(), Long: true}
+	_, err := k.Propose(ctx, notice)
+	return err
+}
+
+// mergeNotice returns the id of the empty transaction that announces a complete merge while marks cannot be
+// replicated. The other nodes find it in the retry memory.
+func mergeNotice(digest [32]byte) (id fsm.TxnID) {
+	copy(id[:], digest[:])
+	return id
+}
+
+// historyOf selects a state and its known predecessors. It leaves out what that history had lost itself.
+func historyOf(v *fsm.View) []span {
+	all := []span{spanOf(v.Epoch(), v.Index(), v.LogTime())}
+	theirs, err := marksIn(v)
+	first := slices.IndexFunc(theirs.Pauses, func(p span) bool { return p.Epoch == v.Epoch() })
+	if err != nil || first < 0 {
+		return all
+	}
+	from := theirs.Pauses[first].From
+	for _, hole := range union(theirs.Pauses, append(theirs.Ahead, all[0]), 2*maxSpans) {
+		if hole.Epoch != v.Epoch() || hole.From > v.LogTime() {
+			continue
+		}
+		if from < hole.From {
+			all = append(all, span{Epoch: hole.Epoch, From: from, To: hole.From - 1})
+		}
+		from = max(from, hole.To+1)
+	}
+	return all
+}
