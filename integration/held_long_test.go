@@ -30,7 +30,7 @@ func TestHoldDeletions(t *testing.T) {
 	o.survivor.Unseal()
 	o.survivor.WaitServing()
 	o.wantText(true, "key disable "+other+" --wait none")
-	o.wantText(false, "doctor", "rejoin those nodes first")
+	o.wantText(false, "doctor", "deletions are held until then")
 	o.wantText(true, "operator destruction status", "until 30 days after every node is merged")
 	o.wantText(true, release+" --dry-run", "are not merged", key)
 	o.wantText(true, release, release+" --hold-deletions")

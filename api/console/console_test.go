@@ -30,11 +30,12 @@ import (
 type node struct {
 	sys.Node
 	fresh, sealed bool
+	lag           float64
 	caller        sys.Caller
 }
 
 func (n *node) Health() sys.Health {
-	return sys.Health{Initialized: !n.fresh, Sealed: n.fresh || n.sealed}
+	return sys.Health{Initialized: !n.fresh, Sealed: n.fresh || n.sealed, LagSeconds: n.lag}
 }
 
 func (n *node) SealStatus() sys.SealStatus { return sys.SealStatus{} }
@@ -414,5 +415,13 @@ func BenchmarkPages(b *testing.B) {
 		if section := pages[i].section; section != "" && section != "Trail" { // bench/lookup measures real trails.
 			measure(pages[i].template, address)
 		}
+	}
+}
+
+func TestANodeThatHasNotJoinedOffersNoInitOrRestore(t *testing.T) {
+	s := newSite(t)
+	s.system.fresh, s.system.lag = true, -1
+	if w := s.send(startPath, ""); !has(w, "Waiting for the other nodes") || has(w, "restore") || has(w, "operator init") {
+		t.Error(w.Body)
 	}
 }

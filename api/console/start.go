@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/aead"
@@ -49,6 +50,10 @@ func nextKey(key []byte) []byte {
 func showStart(v *visit) error {
 	if v.Health.Initialized && (v.Field("again") == "" || !v.Health.Sealed) && v.Problem == nil {
 		v.redirectURL = homePath
+		return nil
+	}
+	if !v.Health.Initialized && !status.InEmptyCluster(&v.Health) {
+		v.Data["Unjoined"] = true
 		return nil
 	}
 	ticket := rand.Text()

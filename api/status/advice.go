@@ -30,7 +30,7 @@ var Advice = map[string]string{
 
 	diskNotice: "add disk space, or limit the audit log with audit.retain_size or audit.retain",
 	certificateNotice: "renew it with 'lockstep cert renew FILE --ca DIR', or at the CA that issued it, and replace " +
-		"the file. Clients also need a renewed CA certificate",
+		"the file. If it is a CA certificate, give it to the clients too",
 
 	"unreachable": "start the node, or read its log. If its machine is lost, start a replacement with the same name " +
 		"and an empty data directory. Then run 'lockstep operator unseal --cluster'. To continue without the node: " +
@@ -74,8 +74,9 @@ var Advice = map[string]string{
 		"directory. Only if most voters are off and will not return soon: 'lockstep operator failover --unseal'",
 	"emptied": "{} started without data. Put the original data directories back if they still exist, and start any " +
 		"stopped node. If the data is lost, keep all nodes running, and run 'lockstep operator failover --unseal'",
-	"disconnected": "most voters are running, so wait a few seconds for an election. If none follows, check the " +
-		"network between them. If their addresses changed, update peers in each node's configuration, and restart it",
+	"disconnected": "most voters are running, so wait a few seconds for an election. If none follows and no node " +
+		"says why, check the network between them. If their addresses changed, update peers in each node's " +
+		"configuration, and restart it",
 	"needed": "check that the missing nodes are running, read their logs, and keep their data directories. If " +
 		"their addresses changed, put the new ones in your profile or LOCKSTEP_ADDR",
 	"unwell": "check that {} is running, and read its log",

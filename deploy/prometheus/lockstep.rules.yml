@@ -221,7 +221,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The audit sink {{ $labels.sink }} of {{ $labels.instance }} has missed records"
-          description: "Records are in the other sinks but not in this one; AuditRecordsMissed in the audit log identifies them."
+          description: "This sink lacks records, which any other sinks may have; AuditRecordsMissed in the audit log identifies them."
           runbook: "Repair the sink. If you need a complete audit log at this destination, get the missing records from another sink."
       - alert: LockstepAuditFilesStuck
         expr: lockstep_audit_sink_trouble == 1 and on (job, instance, sink) lockstep_audit_sink_healthy == 1

@@ -120,3 +120,39 @@ func TestLookThatHangs(t *testing.T) {
 		t.Errorf("%v", v)
 	}
 }
+
+// TestSustainedGrowth checks the estimate at every sample of a week, on a disk with 100 GB free.
+func TestSustainedGrowth(t *testing.T) {
+	steady := func(time.Duration) bool { return true }
+	for name, c := range map[string]struct {
+		trail  Trail
+		rate   float64 // GB per day while it grows
+		grows  func(time.Duration) bool
+		notice bool
+	}{
+		"steady":       {Trail{}, 4, steady, true},
+		"slow":         {Trail{}, 2, steady, false},
+		"office hours": {Trail{}, 15, func(d time.Duration) bool { return d%day < day/3 && d < 5*day }, true},
+		"burst":        {Trail{}, 500, func(d time.Duration) bool { return d/time.Hour == 3 }, false},
+		"size limit":   {Trail{RetainSize: 50 * gb}, 4, steady, false},
+		"age limit":    {Trail{Retain: 10 * day}, 4, steady, false},
+		"both limits":  {Trail{Retain: 10 * day, RetainSize: 500 * gb}, 4, steady, false},
+	} {
+		var all []sample
+		used, notice := 1.0, false
+		for d := time.Duration(0); len(all) < weekSamples; d += sampleInterval {
+			if c.grows(d) {
+				used += c.rate * gb * sampleInterval.Seconds() / day.Seconds()
+			}
+			s := sample{at: time.Unix(0, 0).Add(d), free: 100*gb - used, others: used}
+			s.add(c.trail, audit.Use{Files: int64(used), Settled: int64(used)}, s.at)
+			all = append(all, s)
+			if notice = estimateFrom(all).sustained < 30*day.Seconds(); notice && !c.notice {
+				t.Fatalf("%s: a false alarm after %s", name, d)
+			}
+		}
+		if notice != c.notice {
+			t.Errorf("%s: no notice", name)
+		}
+	}
+}

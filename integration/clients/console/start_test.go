@@ -16,6 +16,9 @@ func TestFirstStartAndFailures(t *testing.T) {
 	b := open(t)
 	c := cluster.Start(t, cluster.Options{TLS: true, Uninitialized: true})
 	b.visit(c.URL)
+	for b.text("h1") == "Waiting for the other nodes" {
+		b.click("reload this page")
+	}
 	b.checkPage("start")
 	b.click("Create the shares")
 	b.click("Reveal")
