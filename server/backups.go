@@ -70,7 +70,7 @@ func (n *node) mayBackUp() (may, leads bool) {
 	return !n.catalog.Sealed() && st.Lease > 0 && st.Quarantined == "" && !st.Split && st.ClockOK, st.Leader
 }
 
-// healthForOperators is like Health, and also names the bucket of a backup that is to be merged.
+// healthForOperators is like Health, and also names the destination of a backup that is to be merged.
 func (n *node) healthForOperators() sys.Health {
 	h := n.Health()
 	if h.Backup != nil && h.Backup.Ahead != "" {

@@ -18,8 +18,8 @@ const saveManually = "'lockstep operator snapshot save lockstep.backup'"
 
 // backupReminders is the part of Advice for the reminders about backups.
 var backupReminders = map[string]string{
-	BackupAhead: "the nodes may have been reverted. The backup is kept until you merge it completely: " +
-		"'lockstep operator snapshot merge FILE'",
+	BackupAhead: "the nodes may have been reverted, so repeat any recent revocations. The backup is kept until you " +
+		"merge it completely: 'lockstep operator snapshot merge FILE'",
 	"backup_none": "take one now, and store it on another machine: " + saveManually + ". This reminder ends with " +
 		"the first scheduled backup, which needs backup.schedule and backup.to on every node",
 	"backup_gone": "unless a job moved the file, check the destination (backup.to) and take a backup: " + saveManually,
@@ -69,12 +69,14 @@ func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
 }
 
 func (r *Report) remindToMerge(h *wire.HealthAnswer) {
-	r.Warn(BackupAhead, "a backup that %s found has changes that the cluster has lost", h.Name)
-	at := cmp.Or(h.Backup.Destination, "s3://BUCKET/PREFIX")
+	r.Warn(BackupAhead, "a backup that node %s found has changes that the cluster has lost", h.Name)
+	at := cmp.Or(h.Backup.Destination, "DESTINATION")
 	f := &r.Findings[len(r.Findings)-1]
 	f.Advice = withFile(f.Advice, strings.TrimSuffix(at, "/")+"/"+h.Backup.Ahead)
-	if !strings.HasPrefix(at, "s3://") {
-		f.Advice += ". That path is on " + h.Name
+	if h.Backup.Destination == "" {
+		f.Advice += ". DESTINATION is the backup.to setting of " + h.Name
+	} else if !strings.HasPrefix(at, "s3://") {
+		f.Advice += ". That path is on node " + h.Name
 	}
 }
 
@@ -92,7 +94,7 @@ func (r *Report) MergeAdvice() string {
 
 func isBackupAhead(f kms.Finding) bool { return f.Check == BackupAhead }
 
-// collectBackupAhead prefers the reminder in the cluster status, which covers all members and may name a bucket.
+// collectBackupAhead prefers the reminder in the cluster status, which covers all members and has the full path.
 func (r *Report) collectBackupAhead(a *kms.ClusterStatusAnswer) {
 	i := slices.IndexFunc(a.Findings, isBackupAhead)
 	if i < 0 {

@@ -140,7 +140,7 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 			a.Ahead = s.ahead[i].String()
 		}
 	}
-	if (a.Ahead != "" || a.Found > 0) && !strings.HasPrefix(s.To, store.Scheme) {
+	if a.Found > 0 && !strings.HasPrefix(s.To, store.Scheme) {
 		a.Destination = s.To
 	}
 	a.AwaitsRelease = s.awaitsRelease()
