@@ -50,7 +50,7 @@ func TestSiteCommands(t *testing.T) {
 		"may not watch": {refuse(kms.OpListSites, kms.CodeAccessDenied), "switchover b", 1, "the switch has begun"},
 		"swapped":       {&node{}, "bound 3d b", 2, "from 1s to 7d"},
 		"no sites":      {listing(&kms.SitesAnswer{}), "status", 0, "No node has a site."},
-		"no leader":     {listing(twoSites("", false)), "status", 0, "site failover SITE --drill"},
+		"no leader":     {listing(twoSites("", false)), "status", 0, "site failover SITE --unseal"},
 	} {
 		code, stdout, stderr := lockstep(t, serve(t, tt.node), "", strings.Fields("operator site "+tt.args)...)
 		if code != tt.code || !strings.Contains(stderr+stdout, tt.want) {

@@ -1577,7 +1577,7 @@ tests:
             exp_annotations:
               summary: "a is cut off, and stops serving requests in 2h 0m 0s"
               description: "Less than half of the site's revocation bound is left, and less than a day. The bound cannot be extended without a leader."
-              runbook: "Repair the network link, or direct clients to another site. If the site with the voters is lost, gather the key share holders and start with a failover drill: 'lockstep operator site failover SITE --drill'."
+              runbook: "Repair the network link, or direct clients to another site. If the site with the voters is lost, make sure that it stays off, gather the key share holders and run 'lockstep operator site failover SITE --unseal'."
   # The site's bound has ended.
   - name: LockstepLeaseNearEnd fires
     interval: 1m

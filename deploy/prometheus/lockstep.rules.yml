@@ -53,7 +53,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no leader"
           description: "No reachable node has a leader. Writes fail, and cryptographic operations stop when the leases expire (lockstep_lease_remaining_seconds)."
-          runbook: "Run 'lockstep operator status' to find the unreachable nodes. Start them or repair the network so that a majority of the voters can reach each other. If the site with the majority is lost, start with a failover drill: 'lockstep operator site failover SITE --drill'."
+          runbook: "Run 'lockstep operator status' to find the unreachable nodes. Start them or repair the network so that a majority of the voters can reach each other. If the site with the majority is lost, make sure that it stays off, and run 'lockstep operator site failover SITE --unseal'."
       - alert: LockstepQuorumAtRisk
         expr: max by (job) (lockstep_voters_healthy) < floor(max by (job) (lockstep_voters) / 2) + 2 and on (job) max by (job) (lockstep_voters) >= 3
         for: 5m
@@ -149,7 +149,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is cut off"
           description: "The node cannot reach a leader. It serves cryptographic requests from its local state until its lease expires, and rejects writes."
-          runbook: "Do not restart the node, because it would lose its lease. If only the network link is down, wait for it to recover. If the site with the voters is lost, start with a failover drill: 'lockstep operator site failover SITE --drill'."
+          runbook: "Do not restart the node, because it would lose its lease. If only the network link is down, wait for it to recover. If the site with the voters is lost, make sure that it stays off, and run 'lockstep operator site failover SITE --unseal'."
       - alert: LockstepSiteBoundNearEnd
         expr: lockstep_lease_remaining_seconds < clamp_max(0.5 * lockstep_revocation_bound_seconds, 86400) and on (job, instance) lockstep_cut_off == 1
         for: 15s
@@ -157,7 +157,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is cut off, and stops serving requests in {{ $value | humanizeDuration }}"
           description: "Less than half of the site's revocation bound is left, and less than a day. The bound cannot be extended without a leader."
-          runbook: "Repair the network link, or direct clients to another site. If the site with the voters is lost, gather the key share holders and start with a failover drill: 'lockstep operator site failover SITE --drill'."
+          runbook: "Repair the network link, or direct clients to another site. If the site with the voters is lost, make sure that it stays off, gather the key share holders and run 'lockstep operator site failover SITE --unseal'."
       - alert: LockstepSiteUnfenced
         expr: max by (job, site) (lockstep_site_unfenced_nodes) > 0
         for: 5m
