@@ -37,13 +37,13 @@ func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string,
 		case err != nil:
 			unchecked = append(unchecked, file)
 		case m.ClusterID != chosen.ClusterID:
-		case compareStates(m, chosen) > 0, m.Epoch != chosen.Epoch && m.Time().After(chosen.Time()):
+		case compareStates(m, chosen) > 0, m.Time().After(chosen.Time()): // Reverted disks set the index back.
 			newer[file] = m
 		}
 	}
 	if len(newer) > 0 {
 		names := slices.Sorted(maps.Keys(newer))
-		slices.SortStableFunc(names, func(x, y string) int { return compareStates(newer[y], newer[x]) })
+		slices.SortStableFunc(names, func(x, y string) int { return newer[y].Time().Compare(newer[x].Time()) })
 		fmt.Fprintf(a.Err, "Warning: skipped %s with newer data than the selected scheduled\nbackup. To use a manual "+
 			"backup, specify its file. The newest comes first:\n  %s\n", text.Count(len(names), "manual backup"),
 			joinFirstFew(names))
