@@ -59,7 +59,8 @@ func TestClusterStatusNamesTheBackupBucket(t *testing.T) {
 }
 
 func TestFoundBackupsAreRestoredOnlyIntoAnEmptyCluster(t *testing.T) {
-	empty := &wire.HealthAnswer{Reason: "not_initialized", Backup: &ceremony.BackupAnswer{Found: 1, Destination: "/srv"}}
+	empty := &wire.HealthAnswer{Reason: "not_initialized",
+		Backup: &ceremony.BackupAnswer{Found: 1, Destination: "/srv"}}
 	if got := fmt.Sprint(judgeBackupsOf(empty).Findings); !strings.Contains(got, "snapshot restore /srv") {
 		t.Error(got)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -31,4 +32,24 @@ func TestOnlyACompleteMergeSettlesABackup(t *testing.T) {
 	if !slices.Equal(seen.complete, []bool{false, true}) {
 		t.Errorf("got %v", seen.complete)
 	}
+}
+
+// A revert begins no epoch, so both histories use the same version numbers.
+func TestMergeAfterARevert(t *testing.T) {
+	w := newWorld(t)
+	w.putSecret("kv/one", "old")
+	w.putSecret("kv/both", "old")
+	lost := worldOf(t, w.Fork(t))
+	lost.Advance(time.Minute)
+	lost.putSecret("kv/one", "lost")
+	lost.putSecret("kv/both", "lost")
+	lost.putSecret("kv/new", "lost")
+	w.Advance(40 * day)
+	w.putSecret("kv/both", "ours")
+	rotated := [][]byte{lost.rotate(w.key), w.rotate(w.key)}
+	lists(t, w.merge(lost.save()).Left)
+	w.decrypts("", rotated...)
+	w.secretIs("kv/one", "old", "lost")
+	w.secretIs("kv/both", "old", "ours", "lost", "ours")
+	w.secretIs("kv/new", "lost")
 }

@@ -155,7 +155,8 @@ func TestAheadUntilMerged(t *testing.T) {
 			c.after(relistInterval, n)
 			c.after(time.Hour)
 			c.days(1, n)
-			if _, replicated := c.state.View().Get(fsm.KindRestore, marksID); c.has(file) || replicated != (level == 6) {
+			_, replicated := c.state.View().Get(fsm.KindRestore, marksID)
+			if c.has(file) || replicated != (level == 6) {
 				c.Errorf("level %d: kept %v, replicated %v", level, c.has(file), replicated)
 			}
 		})

@@ -62,6 +62,13 @@ func (h backupSeries) newest(ctx context.Context, p store.Store, now time.Time) 
 	return newest
 }
 
+// hasLaterChange reports whether the last change in backup a is dated after that in b.
+func hasLaterChange(ctx context.Context, p store.Store, a, b archive.Name) bool {
+	first, errA := backup.ReadManifest(ctx, p, a)
+	second, errB := backup.ReadManifest(ctx, p, b)
+	return errA == nil && errB == nil && first.LogTime > second.LogTime
+}
+
 // groupBackups picks the scheduled backups out of a file listing, and groups them by cluster and epoch. Within a
 // cluster, the highest epoch comes first.
 func groupBackups(files []store.File) (all []backupSeries) {
@@ -109,7 +116,10 @@ func newestBackupIn(ctx context.Context, p store.Store, at string, files []store
 		return n, nil, fmt.Errorf("%s has backups of %s: specify the backup to use. The newest of each: %s",
 			at, whose, strings.Join(rivals, ", "))
 	}
-	if latest[0] != n {
+	if last := latest.lastByDate(now); last != n && hasLaterChange(ctx, p, last, n) {
+		notes = append(notes, "Skipped, but it may have newer keys if the nodes were reverted to a disk\n"+
+			"snapshot. In that case, specify this file instead, and merge the other one:\n  "+last.String())
+	} else if latest[0] != n {
 		notes = append(notes, "Skipped because it has a later date but no newer data:\n  "+latest[0].String())
 	}
 	if len(all) > 1 {

@@ -21,7 +21,9 @@ import (
 // writeAtIndex writes a backup whose last change has that index.
 func writeAtIndex(t *testing.T, w io.Writer, config []byte, index uint64) error {
 	write := fsm.Write{Kind: fsm.KindSealConfig, ID: seal.RecordID, Revision: 1, Body: config}
-	data, err := fsm.EncodeBatch(1, []fsm.Txn{{ID: fsm.TxnID{1}, Event: "test", Based: 1, Writes: []fsm.Write{write}}})
+	stamp := 1000 - int64(index) // As after a revert, the lower index is the later change.
+	data, err := fsm.EncodeBatch(stamp,
+		[]fsm.Txn{{ID: fsm.TxnID{1}, Event: "test", Based: 1, Writes: []fsm.Write{write}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +89,10 @@ func TestNewestOfAPlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n, _, err := newestBackupIn(t.Context(), dir, dir.Path, files, now)
+		n, notes, err := newestBackupIn(t.Context(), dir, dir.Path, files, now)
+		if name == "the future has come" && !strings.Contains(strings.Join(notes, ""), "may have newer keys") {
+			t.Errorf("%s: %q", name, notes)
+		}
 		said := n.String()
 		if err != nil {
 			said = err.Error()

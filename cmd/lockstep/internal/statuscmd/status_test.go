@@ -74,8 +74,8 @@ func healthyNode(name string) status.Node {
 func judged(t *testing.T, text string, change func(*status.Node)) *status.Report {
 	t.Helper()
 	n := &status.Reported{Node: healthyNode("node-0")}
-	n.Health.Backup = &ceremony.BackupAnswer{Made: &testNow}
 	if text != "" {
+		n.Health.Backup = &ceremony.BackupAnswer{Made: &testNow} // The metrics count keys.
 		n.Sample = mustParse(t, text, testNow)
 		n.Metrics = status.Summarize(n.Sample)
 	}
