@@ -187,3 +187,27 @@ func TestSearchWarnsOfGapsInItsResult(t *testing.T) {
 		}
 	}
 }
+
+func TestRequireComplete(t *testing.T) {
+	event := json.RawMessage(`{"eventTime":"2026-01-02T00:00:00Z"}`)
+	none := &kms.AuditCoverage{}
+	gap := &kms.AuditCoverage{Gaps: []kms.AuditGap{{Node: "a", Reason: kms.AuditGapMissing, Until: kms.When(1500)}}}
+	check := func(line string, page kms.LookupEventsAnswer, why string) {
+		page.Events = []json.RawMessage{event, event}
+		fails := min(len(why), 1)
+		for flags, want := range map[string]int{"": 0, "--require-complete": fails, "--require-complete -o json": fails} {
+			n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {&page}}}
+			code, out, said := lockstep(t, serve(t, n), "", strings.Fields("audit "+line+" "+flags)...)
+			if code != want || out == "" || want == 1 && !strings.Contains(said, "--require-complete: "+why) {
+				t.Errorf("%s %s: exit status %d, want %d: %s", line, flags, code, want, said)
+			}
+		}
+	}
+	for _, line := range []string{"report " + testARN, "search", "show 1"} {
+		check(line, kms.LookupEventsAnswer{Coverage: none}, "")
+		check(line, kms.LookupEventsAnswer{}, "The server did not check")
+		check(line, kms.LookupEventsAnswer{Coverage: gap}, "a lacks records")
+		check(line, kms.LookupEventsAnswer{Coverage: none, SilentNodes: 1}, "1 of the nodes")
+	}
+	check("search --limit 1", kms.LookupEventsAnswer{Coverage: none}, "There may be older records")
+}

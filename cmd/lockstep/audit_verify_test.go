@@ -91,6 +91,11 @@ func TestAuditVerify(t *testing.T) {
 		t.Fatalf("%v, %v", files, err)
 	}
 	active := filepath.Join(dir, "audit.jsonl")
+	verify(0, "", "--require-complete", "--checkpoint", checkpoint, dir)
+	verify(1, "", "--require-complete", dir)
+	newer := append([]string{"--partial", "--checkpoint", checkpoint, active}, files[1:]...)
+	verify(0, "", newer...)
+	verify(1, "", append(newer, "--require-complete")...)
 	verify(0, "\uFEFF"+string(text), "--checkpoint", "-", dir) // as PowerShell saves it
 	stdout, _ = verify(0, string(text), "--checkpoint", "-", "-o", "json", active, filepath.Join(dir, "audit-*"), active)
 	var answer struct {

@@ -70,6 +70,7 @@ func (u *principalUsage) add(e *event) {
 
 func (c commands) report() *cobra.Command {
 	f := &filters{now: c.now}
+	var complete completeFlag
 	cmd := &cobra.Command{
 		Use: "report RESOURCE", Short: "Show who used a key, secret, folder or KMIP object",
 		Args: cli.Exactly("RESOURCE"),
@@ -80,9 +81,9 @@ value of a secret or KMIP object.
 
 The report reads the audit logs of all nodes, by default for the last 30 days. A
 closing summary shows the period covered and any gaps in the records. The exit
-status is 0 even if records are missing. To detect gaps in a script, use -o json
-and check the "complete" field. If the resource is a key and you redirect the
-output, the summary goes to standard error.
+status is 0 even if records are missing, unless you pass --require-complete. If
+the resource is a key and you redirect the output, the summary goes to standard
+error.
 
 ` + resourceHelp + "\n\n" + timeHelp,
 		Example: "  lockstep audit report kv/shop/db\n  lockstep audit report kv/shop/ --since 90d\n" +
@@ -135,31 +136,29 @@ output, the summary goes to standard error.
 				return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Principal, b.Principal))
 			})
 			r.Complete = len(r.gaps()) == 0
+			incomplete := complete.check(r.gaps()...)
 			if c.Width() == 0 || c.WantsJSON() { // On a terminal, the summary says it.
-				warnSilentNodes(c.Err, r.SilentNodes)
+				complete.warnSilentNodes(c.Err, r.SilentNodes)
 			}
 			if c.Width() == 0 && !c.WantsJSON() && r.about().Type == kms.AuditResourceKey {
-				defer r.printSummary(c.Err) // Scripts for releases 1 to 4 take every line for a caller.
-				return c.Print(r, r.printTable)
+				if incomplete == nil {
+					defer r.printSummary(c.Err) // Scripts for releases 1 to 4 take every line for a caller.
+				}
+				return cmp.Or(c.Print(r, r.printTable), incomplete)
 			}
-			return c.Print(r, func(w io.Writer) {
+			err = c.Print(r, func(w io.Writer) {
 				r.printTable(w)
 				r.printSummary(w)
 			})
+			return cmp.Or(err, incomplete)
 		},
 	}
 	f.addTimeFlags(cmd, "30d")
+	complete.addTo(cmd)
 	return cli.Calls(cmd, "LookupEvents")
 }
 
-func (r *report) gaps() []string {
-	all := names.Gaps(r.Coverage)
-	if r.SilentNodes > 0 {
-		all = append(all, fmt.Sprintf("%d of the nodes did not respond, or could not read all audit files. Run "+
-			"'lockstep status'.", r.SilentNodes))
-	}
-	return all
-}
+func (r *report) gaps() []string { return searchGaps(r.Coverage, r.SilentNodes) }
 
 func (r *report) about() *kms.AuditResource {
 	return cmp.Or(r.Resource, &kms.AuditResource{ARN: r.Key, Type: kms.AuditResourceKey})

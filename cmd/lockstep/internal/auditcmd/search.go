@@ -17,10 +17,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
+const limitReached = "There may be older records: raise --limit, or use --all."
+
 func (c commands) search() *cobra.Command {
 	f := &filters{now: c.now}
 	var limit int
 	var all bool
+	var complete completeFlag
 	cmd := &cobra.Command{
 		Use: "search", Short: "Search the audit logs of all nodes, newest first", Args: cobra.NoArgs,
 		Long: `Find records in the audit logs of all nodes, newest first. A record must match
@@ -74,15 +77,20 @@ The result outcome_unknown means that a change may or may not have been applied.
 				out.remark(c.Remark)
 			}
 			out.warnOfGaps(c.Remark)
-			warnSilentNodes(c.Err, silent)
+			complete.warnSilentNodes(c.Err, silent)
 			out.SilentNodes = silent
-			return out.end()
+			gaps := searchGaps(out.Coverage, silent)
+			if out.Truncated {
+				gaps = append(gaps, limitReached)
+			}
+			return cmp.Or(out.end(), complete.check(gaps...))
 		},
 	}
 	f.addFlags(cmd)
 	f.addTimeFlags(cmd, "")
 	cmd.Flags().IntVar(&limit, "limit", 50, "maximum number of records to show")
 	cmd.Flags().BoolVar(&all, "all", false, "show all matching records")
+	complete.addTo(cmd)
 	cmd.MarkFlagsMutuallyExclusive("limit", "all")
 	return cli.Calls(cmd, "LookupEvents")
 }
@@ -117,7 +125,7 @@ type searchSummary struct {
 func (s *searchSummary) remark(say func(string)) {
 	sayNotes(say, s.Resource)
 	if s.Truncated {
-		say("There may be older records: raise --limit, or use --all.")
+		say(limitReached)
 	}
 }
 

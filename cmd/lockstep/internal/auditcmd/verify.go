@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,6 +26,7 @@ func (c commands) verify() *cobra.Command {
 	var o verify.Options
 	var checkpoint string
 	var checkpoints int
+	var complete completeFlag
 	cmd := &cobra.Command{
 		Use: "verify FILE...", Short: "Verify audit log files offline", Args: cli.AtLeast("FILE"),
 		Long: `Verify the hash chain and signatures of audit log files, and report records that were changed, removed,
@@ -42,7 +44,8 @@ signed. If records are missing but the log gives a reason for every gap, such as
 a sink outage or a retention limit, the result is intact but incomplete. Without
 --checkpoint, truncation is not detected.
 
-Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.`,
+Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.
+With --require-complete, every result except complete has exit status 1.`,
 		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/lockstep/kms1
   lockstep audit verify --checkpoint checkpoint.json --sink syslog+tls://logs.example.com:6514 lockstep.jsonl
   lockstep audit verify --partial -o json audit-20261126T000000.000Z.jsonl`,
@@ -62,7 +65,7 @@ Exit status: 0 complete or intact, 1 verification failed or a file is unreadable
 					return fmt.Errorf("the checkpoint %s: %w", checkpoint, err)
 				}
 			}
-			return c.verifyFiles(args, o)
+			return c.verifyFiles(args, o, complete)
 		},
 	}
 	f := cmd.Flags()
@@ -73,6 +76,7 @@ Exit status: 0 complete or intact, 1 verification failed or a file is unreadable
 		"URL of the sink that wrote the files; if the URL has changed, list all its URLs, separated by commas "+
 			"(default: each node's audit.file)")
 	f.BoolVar(&o.Partial, "partial", false, "accept files that begin in the middle of the log")
+	complete.addTo(cmd)
 	return cmd
 }
 
@@ -87,7 +91,7 @@ func (f countedFlag) Set(value string) error {
 	return f.Value.Set(value)
 }
 
-func (c commands) verifyFiles(args []string, o verify.Options) error {
+func (c commands) verifyFiles(args []string, o verify.Options, complete completeFlag) error {
 	in, err := openInputs(func(l *listing) error { return l.addAll(args) })
 	if err != nil {
 		return err
@@ -103,6 +107,13 @@ func (c commands) verifyFiles(args []string, o verify.Options) error {
 	err = c.Print(verifyResult{len(faults) == 0, r}, func(w io.Writer) { printVerifyReport(w, r, o.Checkpoint) })
 	if err == nil && len(faults) > 0 {
 		err = fmt.Errorf("the audit log failed verification: %v", faults[0])
+	}
+	switch {
+	case err != nil:
+	case o.Checkpoint == nil:
+		err = complete.check("Without --checkpoint, the audit log is not known to be complete.")
+	case !r.Complete:
+		err = complete.check("The audit log is not known to be complete.")
 	}
 	return err
 }
@@ -140,9 +151,7 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 	switch {
 	case len(r.Faults()) > 0:
 	case r.Complete:
-		anchors := slices.Concat(checkpoint.Anchors, checkpoint.Former)
-		latest := slices.MaxFunc(anchors, func(a, b chain.Anchor) int { return a.Time.Compare(b.Time) })
-		fmt.Fprintf(w, "The audit log is complete up to the checkpoint (%s).\n", formatTime(latest.Time))
+		fmt.Fprintf(w, "The audit log is complete up to the checkpoint (%s).\n", formatTime(completeUntil(checkpoint)))
 	case !slices.ContainsFunc(r.Nodes, func(n verify.Node) bool { return !n.Complete }):
 		fmt.Fprintf(w, "These files are complete, but the checkpoint lists %s for which no files were given.\n",
 			text.Count(len(r.Absent), "other log"))
@@ -151,6 +160,18 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 	default:
 		fmt.Fprintln(w, "No faults were found, but the audit log is not known to be complete.")
 	}
+}
+
+// completeUntil returns the time of the oldest current anchor, after which that node's log could have been truncated.
+// Replaced nodes write no more records, so their anchors count only if there are no others.
+func completeUntil(c *chain.Checkpoint) time.Time {
+	anchors := slices.DeleteFunc(slices.Clone(c.Anchors), func(a chain.Anchor) bool {
+		return strings.Contains(a.Node, chain.FormerSeparator)
+	})
+	if len(anchors) == 0 {
+		anchors = slices.Concat(c.Anchors, c.Former)
+	}
+	return slices.MinFunc(anchors, func(a, b chain.Anchor) int { return a.Time.Compare(b.Time) }).Time
 }
 
 // chainName returns the name of r.Nodes[i], with a number if it is not the node's first chain.
