@@ -60,6 +60,16 @@ func TestMigrateAWSKeys(t *testing.T) {
 	here.ok("lockstep migrate aws --key alias/locked --default-policy;"+count, "1 migrated", "keys=4.")
 }
 
+func TestMigrateAWSWarnsOfAnotherRegion(t *testing.T) {
+	aws, here := awsAndHere(t)
+	aws.ok("lockstep key create --region eu-west-1")
+	const migrate, first = "AWS_REGION=eu-west-1 lockstep migrate aws", " > said 2>&1; head -1 said"
+	here.ok(migrate+" --dry-run", "(us-east-1)", "--region eu-west-1")
+	here.ok(migrate+first, "Warning: without --region")
+	here.ok(migrate+" --region us-east-1"+first, "[1/1]")
+	here.ok("lockstep migrate aws"+first, "Keys in AWS_REGION us-east-1")
+}
+
 func TestMigrateAWSCiphertexts(t *testing.T) {
 	aws, here := awsAndHere(t)
 	id := aws.ok("lockstep key create --alias alias/app --multi-region -o json | jq -r .key.key_id")

@@ -83,6 +83,16 @@ func (m *awsMigration) checkSourceIsNotThisCluster(ctx context.Context, key stri
 	return nil
 }
 
+// warnOfDefaultRegion warns if nobody chose the Lockstep region, unless it is known to equal the AWS region.
+func (m *awsMigration) warnOfDefaultRegion() {
+	source := awsenv.Env(m.app.Env).Region()
+	if cfg, err := m.app.ClientConfig(); err == nil && cfg.Region == "" && m.caller.Region != source {
+		m.app.Say(fmt.Sprintf("Warning: without --region, the keys of AWS region %s are created in the cluster's "+
+			"default region (%s). To keep their region, pass '--region %s'. The nodes must list it in their regions "+
+			"setting.", source, cmp.Or(m.caller.Region, "the first that it serves"), source))
+	}
+}
+
 func (m *awsMigration) run(ctx context.Context, keys []string) error {
 	if m.useDefaultPolicy && len(keys) == 0 {
 		return cli.UsageErrorf("--default-policy drops a key's policy, including its Deny statements, so you must " +
@@ -98,6 +108,7 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 	if err != nil {
 		return err
 	}
+	m.warnOfDefaultRegion()
 	outcomes := []*awsOutcome{}
 	for i, key := range keys {
 		o := &awsOutcome{Source: key, Result: "failed"}
