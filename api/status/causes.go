@@ -19,7 +19,7 @@ type cause struct {
 var (
 	quorumSymptoms = []string{"needed", "unwell", "unheard", "bearing", "sealed", "no_lease", "no_quorum", "behind",
 		"not_joined", "told:not_joined"}
-	auditSymptoms = []string{"audit_sink", "audit_files", "no_quorum"}
+	auditSymptoms = []string{"audit_sink", "audit_files", "no_quorum", "unheard", "bearing"}
 	joinDetails   = []string{"told:membership", "told:not_joined", "told:receiving_snapshot"}
 )
 
@@ -28,7 +28,7 @@ var causes = []cause{
 	// While a node cannot be queried or cannot write, a failover would be premature.
 	{topic: "wrong_host"},
 	{topic: "expired"},
-	{"disk", []string{"space"}, []string{"no_quorum", "no_lease", "unheard", "behind", "disconnected"}},
+	{"disk", []string{"space"}, []string{"no_quorum", "no_lease", "unheard", "bearing", "behind", "disconnected"}},
 	{"audit_blocked", []string{"space"}, auditSymptoms},
 	{"digest_split", []string{"told:digest_split"}, []string{"no_quorum"}},
 	{"emptied", nil, append([]string{"told:membership"}, quorumSymptoms...)},

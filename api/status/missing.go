@@ -131,7 +131,8 @@ func (r *Report) WarnLeaderless() {
 // nameUnreachable puts a member's name into the advice for its address.
 func (r *Report) nameUnreachable(m kms.Member) {
 	for i, f := range r.Findings {
-		if addr, _, _ := strings.Cut(f.Text, " "); r.topic(f) == "unreachable" && (addr == m.APIAddr || addr == m.Name) {
+		addr, _, _ := strings.Cut(f.Text, " ")
+		if r.topic(f) == "unreachable" && (addr == m.APIAddr || addr == m.Name) {
 			r.Findings[i].Advice = strings.NewReplacer("the node", m.Name, "NAME", m.Name).Replace(f.Advice)
 		}
 	}

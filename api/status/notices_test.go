@@ -68,7 +68,8 @@ func TestNotices(t *testing.T) {
 				r.Judge(now)
 				r.JudgeCollected(console)
 				fails := days <= tt.problem && (readable != nil || h.Warnings != nil)
-				if got := r.Findings; len(got) != len(console.Findings)-1 || len(got) > 0 && IsReminder(got[0]) == fails {
+				got := r.Findings
+				if len(got) != len(console.Findings)-1 || len(got) > 0 && IsReminder(got[0]) == fails {
 					t.Fatalf("%s, %d days, token %v: %v", name, days, readable != nil, got)
 				}
 				if readable == nil && (len(r.Unchecked) != 1 || strings.Contains(r.Unchecked[0], "disks")) {

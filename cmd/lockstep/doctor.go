@@ -33,9 +33,6 @@ tolerance. It lists keys that nobody can manage, limits that are nearly reached,
 for approval. It shows each node's open and evicted client connections. It prints the next step first, then each other
 cause once. JSON output has every finding. The command always lists what it could not check.
 
-The backup check uses the result of each node's last backup. To check that the file still exists, run
-'lockstep operator snapshot verify'.
-
 The command also lists unmet items of the production checklist. The checklist covers separate machines, synchronized
 clocks, no swap, memory and open file limits, a remote copy of the audit log, scheduled backups, more key shares than
 the threshold, and a root access key that is not in daily use. Unmet items count as problems only if you pass
