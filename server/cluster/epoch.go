@@ -169,7 +169,7 @@ func (n *Node) quarantineOutdated(latest uint64, from string) {
 		"directory)"
 	n.quarantineWith(why, "its data directory may hold the only copy of some data: keep the directory, leave the "+
 		"node running, and run '"+sitename.Rejoin(n.id.cfg.Site)+
-		" --unseal --addr URL', where URL is the address of a "+
+		" --addr URL --unseal', where URL is the address of a "+
 		"node that took over. After a restore into empty nodes, stop this node instead, move the directory away and "+
 		"keep it for 'lockstep operator snapshot merge DIR --addr URL', and start the node with an empty directory")
 }
