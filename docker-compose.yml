@@ -17,6 +17,8 @@ x-node: &node
 x-environment: &environment
   LOCKSTEP_DATA_DIR: /var/lib/lockstep/data
   LOCKSTEP_AUDIT_FILE: /var/log/lockstep/audit.jsonl
+  LOCKSTEP_BACKUP_SCHEDULE: 24h
+  LOCKSTEP_BACKUP_TO: /var/backups/lockstep
   LOCKSTEP_API_LISTEN: ":8200"
   LOCKSTEP_PEER_LISTEN: ":8300"
   LOCKSTEP_VAULT_LISTEN: ":8400"
@@ -29,6 +31,10 @@ x-environment: &environment
   # for the health check, which is a client of the node's own API
   LOCKSTEP_ADDR: https://127.0.0.1:8200
   LOCKSTEP_CACERT: /certs/ca.pem
+
+# deploy/certs.sh creates ./backups, which survives 'down -v', and names it in .env. The fallback is a volume, because
+# Docker would create a missing directory that only root can write.
+x-backups: &backups ${LOCKSTEP_BACKUP_DIR:-backups}:/var/backups/lockstep
 
 services:
   node-0:
@@ -46,6 +52,7 @@ services:
     volumes:
       - node-0:/var/lib/lockstep
       - node-0-audit:/var/log/lockstep
+      - *backups
       - ./certs/ca.pem:/certs/ca.pem:ro
       - ./certs/node-0.pem:/certs/node-0.pem:ro
       - ./certs/node-0-key.pem:/certs/node-0-key.pem:ro
@@ -67,6 +74,7 @@ services:
     volumes:
       - node-1:/var/lib/lockstep
       - node-1-audit:/var/log/lockstep
+      - *backups
       - ./certs/ca.pem:/certs/ca.pem:ro
       - ./certs/node-1.pem:/certs/node-1.pem:ro
       - ./certs/node-1-key.pem:/certs/node-1-key.pem:ro
@@ -88,6 +96,7 @@ services:
     volumes:
       - node-2:/var/lib/lockstep
       - node-2-audit:/var/log/lockstep
+      - *backups
       - ./certs/ca.pem:/certs/ca.pem:ro
       - ./certs/node-2.pem:/certs/node-2.pem:ro
       - ./certs/node-2-key.pem:/certs/node-2-key.pem:ro
@@ -101,3 +110,4 @@ volumes:
   node-1-audit:
   node-2:
   node-2-audit:
+  backups:

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes the certificates of the compose cluster in ./certs: a CA, and for each node one certificate
-# for the other nodes and one for the API. Also generates the metrics token. Existing files are kept.
+# for the other nodes and one for the API. Also generates the metrics token and the backup directory.
+# Existing files are kept.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 umask 077
@@ -17,3 +18,8 @@ done
 chmod 0750 certs
 chmod 0644 certs/ca.pem certs/node-?.pem certs/node-?-api.pem
 chmod 0640 certs/node-?-key.pem certs/node-?-api-key.pem
+if ! grep -Eqs '^ *(export +)?LOCKSTEP_BACKUP_DIR *=' .env; then printf '\nLOCKSTEP_BACKUP_DIR=./backups\n' >>.env; fi
+if grep -qx 'LOCKSTEP_BACKUP_DIR=./backups' .env; then
+  mkdir -p backups
+  chmod g+rwx backups || echo "certs.sh: backups will fail unless your group can write to $PWD/backups" >&2
+fi

@@ -72,7 +72,7 @@ licenses() {
 
 # image_root BINARY DIR lays out the files of the image.
 image_root() {
-  mkdir -p "$2"/{var/lib/lockstep,var/log/lockstep,tmp}
+  mkdir -p "$2"/{var/backups/lockstep,var/lib/lockstep,var/log/lockstep,tmp}
   install -m 0755 "$1" "$2/lockstep"
 }
 

@@ -20,7 +20,7 @@ import (
 const nodeUser = 65532
 
 // writable lists the directories of the image that belong to nodeUser.
-var writable = []string{"tmp/", "var/lib/lockstep/", "var/log/lockstep/"}
+var writable = []string{"tmp/", "var/backups/lockstep/", "var/lib/lockstep/", "var/log/lockstep/"}
 
 // writeImage writes the image that the Dockerfile describes, as an archive for 'docker load'. Docker's own builder
 // would need an engine, and would write the time of the build into the image.

@@ -162,6 +162,23 @@ func TestChartIsTheManifest(t *testing.T) {
 	}
 }
 
+func TestNotesScheduleBackups(t *testing.T) {
+	_, notes, err := render(t, "lockstep", "")
+	check(t, err)
+	_, advised, _ := strings.Cut(notes, "'helm upgrade':\n\n")
+	advised, _, _ = strings.Cut(advised, "\n\n")
+	if !strings.Contains(notes, "No backups are scheduled") {
+		t.Error(notes)
+	}
+	for _, values := range []string{advised, block(t, "envFrom")} {
+		manifest, notes, err := render(t, "lockstep", values)
+		check(t, err)
+		if strings.Contains(notes, "backups are scheduled") || !strings.Contains(manifest, "BACKUP_SCHEDULE") {
+			t.Errorf("with %s: %s", values, notes)
+		}
+	}
+}
+
 func TestLint(t *testing.T) {
 	for _, message := range lint.RunAll(chartDir, nil, "kms").Messages {
 		if message.Severity > support.InfoSev {
