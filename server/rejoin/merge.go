@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -26,39 +27,51 @@ type outcome struct {
 	problem string // why the state is not settled, or ""
 }
 
-// mergeStates merges the furthest state of each epoch, and returns an outcome for every state. Whatever can be read is
-// merged, so only the rest is ever given up.
-func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, commit bool) ([]outcome, error) {
+// mergeStates merges the states, the furthest first, and returns an outcome for each. Whatever can be read is merged,
+// so only the rest is ever given up.
+func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, commit bool) (all []outcome, err error) {
 	if err := r.proveShares(); err != nil {
 		return nil, err
 	}
+	r.withViews(ctx, r.known(), func() { all, err = r.mergeViews(ctx, a, commit) })
+	return all, err
+}
+
+func (r *run) mergeViews(ctx context.Context, a *ceremony.RejoinSiteAnswer, commit bool) ([]outcome, error) {
 	v := r.FSM.View()
 	recording := level.Taken(v, level.OpenItems)
-	isComplete := func(f membership.Former) bool { return isMergedWhole(f) && (f.Compared || !recording) }
 	var all []outcome
 	for i := 0; i < len(r.states); i++ { // A merge may find further states.
 		s := r.states[i]
 		o := outcome{record: s.record.MergedInto(v, s.reach())}
-		furthest := slices.IndexFunc(r.states, func(t *state) bool { return t.isOpen() && t.reach().Covers(s.reach()) })
+		beside, awaited := r.siblings(v, s, all)
 		switch {
 		case !s.isOpen():
 			all = append(all, outcome{record: s.record})
 			continue
 		case s.offer == nil:
 			o = outcome{stays: true, problem: s.whyUnread()}
-		case len(s.offer.SealConfig) == 0 || slices.ContainsFunc(covering(v, s), isComplete):
-		case furthest < i && isMergedWhole(all[furthest].record):
-		case r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil:
-			o = outcome{stays: true, problem: "needs its own set of key shares, because one site was rekeyed: run " +
-				"this again with those shares"}
-		case furthest < i:
-			o.problem = fmt.Sprintf("has no changes beyond those in the log of %s, but may also hold that node's "+
-				"unmerged data. Merge that data and run this again, or add --give-up "+
-				"%s", r.states[furthest].node, s.node)
+		case len(s.offer.SealConfig) == 0 || isComplete(v, s.record) && s.record.Merged == s.reach():
+		case s.view == nil && s.unread == nil:
+			o = outcome{record: s.record.Unsettled(), stays: !beside.Covered || awaited != nil,
+				problem: "needs its own set of key shares, because one site was rekeyed: run this again with those " +
+					"shares. Only if they are permanently lost, add --give-up " + s.node}
+		case s.view == nil && !beside.Covered:
+			return nil, s.unread
+		case s.view == nil:
+			o = outcome{record: s.record.Unsettled(), problem: "is not merged. " + kms.AsError(s.unread).Message}
+		case awaited != nil && awaited.view == nil && !r.givesUp(s):
+			o = outcome{record: s.record.Unsettled(), stays: !beside.Covered,
+				problem: "is not merged before node " + awaited.node + " is. Then run this again"}
 		default:
 			var err error
-			if o.problem, err = r.mergeState(ctx, a, s, commit); err != nil {
+			if o.problem, err = r.mergeState(ctx, a, s, beside, commit); err != nil {
 				return nil, err
+			}
+			if o.problem == "" && awaited != nil {
+				o.problem = fmt.Sprintf("has no unmerged changes beyond those in the log of %s, but may also hold "+
+					"that node's unmerged data. Merge that data and run this again, or add --give-up %s",
+					awaited.node, s.node)
 			}
 		}
 		if o.problem != "" && r.givesUp(s) {
@@ -78,6 +91,11 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 }
 
 func isMergedWhole(f membership.Former) bool { return f.Settled != 0 && !f.GivenUp }
+
+// isComplete reports whether a state was merged whole, with open items if the cluster can store them.
+func isComplete(v *fsm.View, f membership.Former) bool {
+	return isMergedWhole(f) && (f.Compared || !level.Taken(v, level.OpenItems))
+}
 
 // covering returns the entries, of any site, for which an earlier rejoin has merged at least as much as s has.
 func covering(v *fsm.View, s *state) (all []membership.Former) {
@@ -100,34 +118,41 @@ func (r *run) proveShares() error {
 
 // mergeState merges a state, and says what remains of it. Revocations are repeated only the first time, because the
 // operator may have undone them since.
-func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *state, commit bool) (
-	problem string, err error) {
+func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *state, beside gate.Siblings,
+	commit bool) (problem string, err error) {
 	v := r.FSM.View()
-	q := &ceremony.MergeSnapshotRequest{Yes: commit, DryRun: !commit, RepeatRevocations: len(covering(v, s)) == 0}
-	err = r.read(ctx, s, func(from *catalog.View) error {
-		m, err := r.merge(from, q, true)
-		if err != nil {
-			return err
-		}
+	q := &ceremony.MergeSnapshotRequest{Yes: commit, DryRun: !commit,
+		RepeatRevocations: !beside.Covered && !beside.Unread && len(covering(v, s)) == 0}
+	m, err := r.merge(s.view, q, true, beside)
+	if err != nil {
+		return "", err
+	}
+	if !beside.Covered || len(m.Added)+len(m.Left)+len(m.Missing)+len(m.Open)+m.Unreadable > 0 {
 		a.Merges = append(a.Merges, *m)
-		if m.Incomplete || m.Unreadable > 0 {
-			problem = fmt.Sprintf("has keys or secrets that are not merged. Once the node has joined, pass the names "+
-				"of those that you need to 'lockstep operator snapshot merge %s', and run this again; --give-up %s "+
-				"abandons the rest",
-				s.offer.Path, s.node)
-		} else if from.State().DeletionsHeld() && from.RestoreEpoch() != v.RestoreEpoch() {
-			problem = fmt.Sprintf("was restored from a backup. Once its site is unsealed, merge the state from "+
-				"before the restore, which 'lockstep operator destruction status' lists. Then add --give-up %s", s.node)
-		}
-		return r.noteStrangers(ctx, s, from.State(), commit)
-	})
-	return problem, err
+	}
+	switch {
+	case m.Incomplete || m.Unreadable > 0:
+		problem = fmt.Sprintf("has keys or secrets that are not merged. Once the node has joined, pass the names "+
+			"of those that you need to 'lockstep operator snapshot merge %s', and run this again; --give-up %s "+
+			"abandons the rest",
+			s.offer.Path, s.node)
+	case !beside.Covered && s.view.State().DeletionsHeld() && s.view.RestoreEpoch() != v.RestoreEpoch():
+		problem = fmt.Sprintf("was restored from a backup. Once its site is unsealed, merge the state from "+
+			"before the restore, which 'lockstep operator destruction status' lists. Then add --give-up %s", s.node)
+	}
+	return problem, r.noteStrangers(ctx, s, beside, commit)
 }
 
 // noteStrangers adds the nodes that only the old site knows. One of them may have its furthest log.
-func (r *run) noteStrangers(ctx context.Context, s *state, old *fsm.View, commit bool) error {
+func (r *run) noteStrangers(ctx context.Context, s *state, beside gate.Siblings, commit bool) error {
 	v := r.FSM.View()
-	for name, there := range membership.All(old) {
+	for name, there := range membership.All(s.view.State()) {
+		if slices.ContainsFunc(beside.Ahead, func(other *catalog.View) bool {
+			_, _, known := membership.Find(other.State(), name)
+			return known
+		}) {
+			continue
+		}
 		here, _, _ := membership.Find(v, name)
 		if host, _ := findFormer(v, there.NodeID); host != "" || here.NodeID != "" || there.NodeID == "" ||
 			there.Removed || !transport.ValidName(name) {
@@ -158,7 +183,7 @@ func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 		return nil
 	}
 	return r.read(ctx, s, func(from *catalog.View) error {
-		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true}, false)
+		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true}, false, gate.Siblings{})
 		if err == nil {
 			if s.record.Compared { // A difference without an item is a change that was undone here.
 				m.Open = slices.DeleteFunc(m.Open, func(item ceremony.OpenItem) bool { return item.ID == "" })
@@ -176,6 +201,11 @@ func (r *run) read(ctx context.Context, s *state, use func(*catalog.View) error)
 	if err != nil {
 		return kms.Errorf(kms.CodeUnavailable, "The state of node %s could not be read (%v). Run the command again.",
 			s.node, err)
+	}
+	for _, t := range r.known() { // Most states of an epoch are equal, and need the memory of only one.
+		if t.view != nil && r.files[t.offer.ID].Manifest.Hash == f.Manifest.Hash {
+			return use(t.view)
+		}
 	}
 	return r.Read(ctx, f, r.request.KeyShares, use)
 }

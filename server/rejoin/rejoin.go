@@ -83,6 +83,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 	if q.DryRun && len(q.KeyShares) == 0 {
 		return r.newAnswer(), nil
 	}
+	r.askOtherSites(ctx)
 	if q.DryRun || !q.Yes {
 		preview, err := r.pass(ctx, false)
 		if err != nil || q.DryRun || preview.List != "" && preview.List != q.Agreed {
@@ -108,6 +109,8 @@ type run struct {
 	merge   gate.Merge
 	states  []*state
 	files   map[string]*archive.File // the states that were fetched, by node id
+
+	elsewhere []*state // states of other sites, which are only read
 
 	approve  gate.Approve
 	approved []string // the effects whose approval this run has used

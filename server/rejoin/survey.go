@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -32,6 +33,9 @@ type state struct {
 	// uncompared is true if the state was merged before the cluster could store open items, and is to be
 	// read again or given up.
 	uncompared bool
+
+	view   *catalog.View // its records, during withViews
+	unread error         // why it has no view although the shares fit
 }
 
 // isOpen reports whether a rejoin has to merge the state. A node that still runs with it is read even after it was

@@ -114,8 +114,16 @@ type Approve func(ctx context.Context, effects ...string) error
 
 // Merge merges a state that was left behind into the cluster's. Of the request, only the options count.
 // If record is true, it stores the changes that it does not apply as open items.
-type Merge func(from *catalog.View, q *ceremony.MergeSnapshotRequest, record bool) (
+type Merge func(from *catalog.View, q *ceremony.MergeSnapshotRequest, record bool, beside Siblings) (
 	*ceremony.MergeSnapshotAnswer, error)
+
+// Siblings relates a state that a rejoin merges to the other states of its epoch.
+type Siblings struct {
+	Node          string          // the node that has the state
+	Ahead, Behind []*catalog.View // the states that are merged and take precedence, and the others
+	Covered       bool            // the state may be an earlier one of a merged log
+	Unread        bool            // a state that belongs in Ahead cannot be read
+}
 
 // Trail is this node's part of the audit trail.
 type Trail interface {

@@ -23,6 +23,9 @@ const eventCompared = "record.merged"
 func (m *merger) addComparisons(stages [][]step) {
 	for _, kind := range fsm.Kinds() {
 		for _, ref := range m.candidates(kind) {
+			if m.isSeenAhead(ref) || m.beside.Covered && m.beside.Unread {
+				continue
+			}
 			both := []int{revocationStage, remainderStage}
 			if m.isCallers(ref) {
 				both = []int{callerStage}

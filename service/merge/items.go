@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -43,6 +44,10 @@ func (p *plan) addItem(s subject, how string) *kms.OpenItem {
 
 // open opens the item for a difference.
 func (d *difference) open() {
+	if d.mayBeUndoneBeside(d.ref) {
+		d.acceptable = false
+		d.advice = cmp.Or(d.advice, "Another returning node may have undone this change. Repeat it if it is needed")
+	}
 	if d.isSuperseded() {
 		d.acceptable = false
 		d.advice = "A directory with a longer log was merged before, so this change may have been undone there"
@@ -235,5 +240,6 @@ func (m *merger) storeItems(r *gate.Request, p *plan) error {
 // that history may since have deleted the access key that the item offers.
 func (m *merger) isOutdated(ref fsm.Ref, item *kms.OpenItem) bool {
 	_, found := m.found.Load(ref)
-	return !found && item.Record != nil && item.Index < m.backup.Index() && m.itemRef(item) == ref
+	return !found && item.Record != nil && item.Index < m.backup.Index() && m.itemRef(item) == ref &&
+		len(m.beside.Ahead) == 0 && !m.mayBeUndoneBeside(refOf(*item.Record))
 }

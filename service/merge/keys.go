@@ -34,7 +34,7 @@ func (m *merger) keySteps(now *catalog.View) (steps []step, accounts []string) {
 		now = nil // A named key may need setAsideLostImports even if the backup has the same record.
 	}
 	forEachRecord(m.backup, fsm.KindKey, now, func(k *kms.Key) {
-		if !m.selected.selectsAll() && !m.selected.keys[m.keyARN(k)] {
+		if !m.selected.selectsAll() && !m.selected.keys[m.keyARN(k)] || m.isKeyAhead(k) {
 			return
 		}
 		name := keyName{k.Scope.Account, k.ID}
@@ -147,7 +147,7 @@ func (m *merger) canRestoreKey(now *catalog.View, p *plan, k *kms.Key, ours []*k
 	if k.Destroying || isDeleted(now, now.IDs().Key(k.Scope, k.ID)) {
 		note = p.noteSkipped
 	}
-	why := m.whyKeyDestroyed(now, &judged)
+	why := cmp.Or(m.whyKeyDestroyed(now, &judged), m.whyKeyDestroyedBeside(now, k))
 	if why == "" && len(ours) == 0 && k.MultiRegion != nil {
 		for _, region := range k.MultiRegion.Regions {
 			if isDeleted(now, now.IDs().Key(kms.Scope{Account: k.Scope.Account, Region: region}, k.ID)) {
@@ -186,7 +186,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	}
 	k.Deletion, k.Window, k.Destroying = 0, 0, false
 	// A replica's own policy gives access to the ciphertexts of the related keys here.
-	usable := m.rejoining && k.State == kms.StateEnabled && len(ours) == 0
+	usable := m.rejoining && k.State == kms.StateEnabled && len(ours) == 0 && !m.isClosedBeside(k)
 	if policy := r.View.IDs().Policy(k.Scope, k.ID); !k.DefaultPolicy {
 		if err := m.copyRecord(r, p, policy); kms.CodeOf(err) == kms.CodeSealed {
 			return err
@@ -242,7 +242,11 @@ func (m *merger) restoreGrants(r *gate.Request, p *plan, k *kms.Key, raw [16]byt
 				"recreate the others", i)
 			break
 		}
-		if err := m.copyRecord(r, p, fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}); err != nil {
+		ref := fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}
+		if m.mayBeUndoneBeside(ref) {
+			continue // It becomes an open item.
+		}
+		if err := m.copyRecord(r, p, ref); err != nil {
 			return err
 		}
 		size += len(p.Writes[len(p.Writes)-1].Body)
@@ -256,7 +260,7 @@ func (m *merger) restoreAliases(r *gate.Request, p *plan, k *kms.Key, raw [16]by
 		switch {
 		case r.View.Peek("an alias that is skipped is only reported").Has(ref):
 			p.noteAliasClash(a.Name, k)
-		case m.rejoining && m.parting.changedHere(ref):
+		case (m.rejoining || m.isSecondary()) && m.parting.changedHere(ref):
 			p.noteSkipped("alias", a.Name, "was deleted here, so it is not recreated for key %s", k.ID)
 		case len(p.Writes) >= maxAliases:
 			p.noteSkipped("alias", a.Name, "is skipped because key %s has too many aliases to merge: "+

@@ -17,6 +17,7 @@ import (
 	"hash"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -83,6 +84,10 @@ type merger struct {
 	parting   *parting
 	found     sync.Map // the references of this merge's open items
 
+	dryRun   bool // if so, the states that are ahead may not be merged yet either
+	beside   gate.Siblings
+	stranded atomic.Bool // a step has left something whose last copy the backup may have
+
 	conditionsOnce       sync.Once
 	conditions, refusing string // see conditionTexts
 
@@ -93,7 +98,9 @@ type merger struct {
 }
 
 // isSuperseded reports whether a later state of the backup's history was merged, so that its changes may be outdated.
-func (m *merger) isSuperseded() bool { return m.mergedUpTo > m.backup.Index() }
+func (m *merger) isSuperseded() bool {
+	return m.beside.Covered || m.beside.Unread || m.mergedUpTo > m.backup.Index()
+}
 
 // continuesMerged reports whether an earlier state of the backup's history was merged.
 func (m *merger) continuesMerged() bool { return 0 < m.mergedUpTo && m.mergedUpTo < m.backup.Index() }
@@ -252,6 +259,7 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	stages := [][]step{accountStage: m.accountSteps(accounts), keyStage: keys, mountStage: m.mountSteps(r.View),
 		secretStage: append(m.secretSteps(r.View), objects...), callerStage: nil}
 	m.addComparisons(stages)
+	stages[callerStage] = append(stages[callerStage], m.planDoubt)
 	return stages, nil
 }
 
@@ -270,6 +278,7 @@ func (m *merger) plan(r *gate.Request, s step) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.stranded.CompareAndSwap(false, p.stranded)
 	return p, m.storeItems(r, p)
 }
 

@@ -41,7 +41,7 @@ func (m *merger) holdsNamedSecret(mount *kms.Mount) bool {
 func (m *merger) planMount(r *gate.Request, mount kms.Mount, named bool) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "mount.merged"}}, r.View.IDs()
 	ref := ids.Mount(mount.Account, mount.Path)
-	if r.View.Has(ref) || isDeleted(r.View, ref) && !named {
+	if r.View.Has(ref) || isDeleted(r.View, ref) && !named || m.isSeenAhead(ref) {
 		return p, nil
 	}
 	if !named && r.View.MayHaveForgotten(fsm.KindMount, mount.Account, mount.Enabled) {

@@ -15,8 +15,8 @@ const whatObject = "KMIP object"
 // objectSteps returns a step for each KMIP object that differs in the backup, and the accounts that own them.
 func (m *merger) objectSteps(now *catalog.View) (steps []step, accounts []string) {
 	forEachRecord(m.backup, fsm.KindObject, now, func(o *kms.Object) {
-		secret.Wipe(o.Value)
-		if arn := o.ARN(m.request.Partition); m.selected.selectsAll() || m.selected.secrets[arn] {
+		defer secret.Wipe(o.Value)
+		if arn := o.ARN(m.request.Partition); m.selected.selectsAll() && !m.isObjectAhead(o) || m.selected.secrets[arn] {
 			ref := now.IDs().Object(o.Account, o.ID)
 			steps = append(steps, func(r *gate.Request) (*plan, error) { return m.planObject(r, ref, arn) })
 			accounts = append(accounts, o.Account)
@@ -80,6 +80,8 @@ func (m *merger) mayBeErased(now *catalog.View, p *plan, o *kms.Object) bool {
 	case earliest+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindObject),
 		now.MayHaveForgotten(fsm.KindObject, o.Account, earliest) && earliest <= now.LogTime():
 		p.noteStranded(whatObject, arn, "may have been destroyed on purpose since this old backup"+remedy)
+	case m.mayBeUndoneBeside(now.IDs().Object(o.Account, o.ID)) && earliest <= now.LogTime():
+		p.noteStranded(whatObject, arn, destroyedBeside+remedy)
 	default:
 		return false
 	}

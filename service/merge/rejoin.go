@@ -12,9 +12,10 @@ import (
 
 func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequest) (any, uint64, error) {
 	answer, index, err := r.Cluster.Rejoin(ctx, q,
-		func(from *catalog.View, how *ceremony.MergeSnapshotRequest,
-			record bool) (*ceremony.MergeSnapshotAnswer, error) {
-			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations, recording: record}
+		func(from *catalog.View, how *ceremony.MergeSnapshotRequest, record bool,
+			beside gate.Siblings) (*ceremony.MergeSnapshotAnswer, error) {
+			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations, recording: record, beside: beside,
+				dryRun: how.DryRun}
 			return m.run(ctx, how)
 		}, r.UseApproval)
 	if err != nil {

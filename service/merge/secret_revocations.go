@@ -21,7 +21,7 @@ func (m *merger) destroyedSecretSteps(now *catalog.View) (all []step) {
 	}
 	forEachRecord(now, fsm.KindSecret, m.backup, func(s *kms.Secret) {
 		ref := now.IDs().Secret(s.Scope, s.Name)
-		if isDeleted(m.backup, ref) || !m.backup.Has(ref) && m.mayHaveForgotten(s) {
+		if (isDeleted(m.backup, ref) || !m.backup.Has(ref) && m.mayHaveForgotten(s)) && !m.isSeenAhead(ref) {
 			arn := m.secretARN(s)
 			all = append(all, func(r *gate.Request) (*plan, error) { return m.planDestroyedSecret(r, ref, arn) })
 		}

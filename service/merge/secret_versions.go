@@ -101,7 +101,7 @@ func (s *secretMerge) followsBackup() bool {
 	case !s.isBackupAhead():
 		return false
 	case isGone(ours):
-		return !s.rejoining || !s.wasClosedHere(ours)
+		return !s.rejoining && !s.isSecondary() || !s.wasClosedHere(ours)
 	case isGone(theirs):
 		return s.rejoining
 	case s.isKeyEnabled(ours.KeyID) && !s.isKeyEnabled(theirs.KeyID):

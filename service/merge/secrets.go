@@ -27,7 +27,7 @@ func (m *merger) secretARN(s *kms.Secret) string {
 // secretSteps returns a step for each secret that differs between the backup and the cluster.
 func (m *merger) secretSteps(now *catalog.View) (all []step) {
 	forEachRecord(m.backup, fsm.KindSecret, now, func(s *kms.Secret) {
-		if m.selected.selectsAll() || m.selected.secrets[m.secretARN(s)] ||
+		if m.selected.selectsAll() && !m.isSecretAhead(s) || m.selected.secrets[m.secretARN(s)] ||
 			slices.ContainsFunc(s.Versions, m.underNamedKey(s)) {
 			all = append(all, func(r *gate.Request) (*plan, error) { return m.planSecret(r, s) })
 		}
@@ -106,8 +106,11 @@ func (s *secretMerge) mayAdd() bool {
 	unseen := func(v kms.SecretVersion) bool {
 		return !v.Destroyed && v.Created > s.parting.at && (s.ours == nil || s.here(s.ours, v) == nil)
 	}
-	if why == "" && s.mergedUpTo > s.backup.Index() && slices.ContainsFunc(s.theirs.Versions, unseen) {
+	if why == "" && s.lacksLaterState() && slices.ContainsFunc(s.theirs.Versions, unseen) {
 		why = "has a value that is missing from newer data of the same site"
+	}
+	if why == "" && s.mayBeDestroyedBeside() {
+		why = destroyedBeside
 	}
 	note := s.p.noteStranded
 	if known {
@@ -273,7 +276,7 @@ func (s *secretMerge) checkKey(opened decryptedValue, ciphertext []byte, context
 	switch {
 	case planned != nil && isPending(planned):
 		return "needs key " + planned.ID + ": cancel its deletion, and merge again"
-	case s.previewedKeys[opened.key.ARN]:
+	case s.previewedKeys[opened.key.ARN], s.dryRun && s.isSecondary():
 		return ""
 	case err == nil:
 		var plaintext []byte

@@ -92,9 +92,11 @@ func (r Reach) Compare(s Reach) int {
 	return cmp.Or(cmp.Compare(r.Epoch, s.Epoch), cmp.Compare(r.Term, s.Term), cmp.Compare(r.Index, s.Index))
 }
 
-// Covers reports whether a merge of r makes one of s needless. The furthest log of an epoch has all its acknowledged
-// changes, and an earlier state would bring back what was revoked after it.
-func (r Reach) Covers(s Reach) bool { return r.Epoch == s.Epoch && r.Compare(s) >= 0 }
+// Covers reports whether s may be an earlier state of r's log, and so may allow what was revoked after it. That is no
+// proof: a sole voter that returns from an old disk can pass both the term and the index of a log that it lacks.
+func (r Reach) Covers(s Reach) bool {
+	return r.Epoch == s.Epoch && r.Term >= s.Term && r.Index >= s.Index
+}
 
 // FormerStates returns what nodes of this name had when they were left behind. A node that is still left behind needs
 // no stored entry, so failovers and recoveries write nothing for it, and those of level 3 count too.

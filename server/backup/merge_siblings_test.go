@@ -1,0 +1,114 @@
+package backup_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	st "github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+// forkedRejoin merges two states of one epoch.
+type forkedRejoin struct {
+	gate.Cluster
+	first, second *catalog.View
+	covered       bool
+}
+
+func (f forkedRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, merge gate.Merge, _ gate.Approve) (
+	*ceremony.RejoinSiteAnswer, uint64, error) {
+	one, err := merge(f.first, &ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: true}, true,
+		gate.Siblings{Behind: []*catalog.View{f.second}})
+	if err != nil {
+		return nil, 0, err
+	}
+	two, err := merge(f.second, &ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: !f.covered}, true,
+		gate.Siblings{Ahead: []*catalog.View{f.first}, Covered: f.covered})
+	if err != nil {
+		return nil, 0, err
+	}
+	return &ceremony.RejoinSiteAnswer{Merges: []ceremony.MergeSnapshotAnswer{*one, *two}}, 0, nil
+}
+
+// rejoinBoth reports whether a state has to be kept.
+func (w *world) rejoinBoth(first, second *world, covered bool) (kept bool) {
+	w.Advance(time.Duration(max(first.Now(), second.Now(), w.Now())-w.Now())*time.Millisecond + time.Second)
+	w.node.Service.Cluster = forkedRejoin{w.node.Service.Cluster, first.node.Catalog.View(),
+		second.node.Catalog.View(), covered}
+	a := w.do(kms.OpRejoinSite, st.ValidRequests[kms.OpRejoinSite].Request(&st.Subject{})).(*ceremony.RejoinSiteAnswer)
+	return a.Merges[0].Incomplete || a.Merges[1].Incomplete
+}
+
+func TestSiblingSecrets(t *testing.T) {
+	for _, c := range []struct {
+		first, second, want string // what each state does after both wrote "a", and the readable values
+		kept                bool
+	}{
+		{"b", "", "a b", false},
+		{"", "b", "a b", false},
+		{"max:9 b", "c", "a b c b", false},
+		{"b destroy:1", "", "b", false},
+		{"destroy-all b", "", "b", false},
+		{"destroy-all", "", "", false},
+		{"destroy:1", "", "", false},
+		{"destroy:1", "max:9 b", "", true},
+		{"", "destroy-all", "", true},
+	} {
+		t.Run(c.first+"|"+c.second, func(t *testing.T) {
+			for _, covered := range []bool{true, false} {
+				w := newWorld(t)
+				w.write("kv/other", "makes the managed key")
+				first := w.leaveBehind()
+				first.play("a")
+				second := worldOf(t, first.Fork(t))
+				first.play(c.first)
+				second.play(c.second)
+				if kept := w.rejoinBoth(first, second, covered); kept != c.kept {
+					t.Errorf("kept: %t", kept)
+				}
+				if c.want != "" {
+					w.reads(c.want)
+				} else if w.valueOf(1) != "-" {
+					t.Error("the destroyed value is back")
+				}
+			}
+		})
+	}
+}
+
+func TestSiblingKeys(t *testing.T) {
+	for _, covered := range []bool{true, false} {
+		w := newWorld(t)
+		first := w.leaveBehind()
+		create := func() string { return first.do(kms.OpCreateKey, &kms.CreateKeyRequest{}).(*kms.KeyAnswer).Key.KeyID }
+		destroyed, disabled := create(), create()
+		first.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "ann"})
+		first.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "bob"})
+		second := worldOf(t, first.Fork(t))
+		second.Advance(time.Second)
+		second.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: disabled})
+		second.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "bob"})
+		first.destroy(destroyed)
+		first.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "ann"})
+		rotated := [][]byte{first.rotate(w.key), second.rotate(w.key)}
+		if w.rejoinBoth(first, second, covered) {
+			t.Error("a state is kept")
+		}
+		w.decrypts("", rotated...)
+		if _, err := w.asRoot()(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: destroyed}); err == nil {
+			t.Error("the destroyed key is back")
+		}
+		if state := w.describe(disabled).KeyState; state != kms.StateDisabled {
+			t.Errorf("the disabled key is %s", state)
+		}
+		for _, item := range w.listItems() {
+			if item.Acceptable {
+				t.Errorf("revoked access can be accepted: %+v", item)
+			}
+		}
+	}
+}
