@@ -165,6 +165,10 @@ func (p *process) commit(rare bool, transaction func() error) error {
 		p.await(nil)
 	}
 	if err := p.writeError(); err != nil {
+		// Every second machine learns of a full disk at the write, which is repeated. The others learn at the sync.
+		if platform.DiskFull(err) && p.host[len(p.host)-1]%2 == 0 {
+			return &os.PathError{Op: "write", Path: logFile, Err: err}
+		}
 		if p.filesAtDeath == nil && p.rng.IntN(2) == 0 {
 			_ = transaction() // The data is written, and only the final fsync fails.
 		}
