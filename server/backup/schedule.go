@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -491,6 +492,9 @@ func publicFailureReason(err error) string {
 		return "access to the backup destination is denied"
 	case errors.Is(err, fs.ErrNotExist):
 		return "the backup destination does not exist"
+	case errors.Is(err, syscall.EROFS): // Under systemd, so is a directory that was created after the node started.
+		return "the backup destination is read-only; under systemd, check ReadWritePaths=, then restart and unseal " +
+			"the node"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &network):
 		return "the backup destination does not respond"
 	case errors.Is(err, store.ErrRegion):

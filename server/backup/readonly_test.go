@@ -1,0 +1,14 @@
+package backup
+
+import (
+	"io/fs"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func TestReadOnlyDestinationIsExplained(t *testing.T) {
+	if why := publicFailureReason(&fs.PathError{Err: syscall.EROFS}); !strings.Contains(why, "ReadWritePaths=") {
+		t.Error(why)
+	}
+}
