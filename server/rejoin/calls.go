@@ -111,6 +111,17 @@ func call[Q, A any](ctx context.Context, n *Node, name, method string, q Q, serv
 	return rpc.Decode[A](payload)
 }
 
+// callPatiently is call for a node that may have just started or joined. It responds once it knows the members.
+func callPatiently[Q, A any](ctx context.Context, n *Node, name, method string, q Q, serve handler[Q, A]) (A, error) {
+	for began := time.Now(); ; {
+		a, err := call(ctx, n, name, method, q, serve)
+		if rpc.KindOf(err) != rpc.KindCannotConfirm || time.Since(began) >= confirmTimeout ||
+			!transport.Pause(ctx, joinPoll) {
+			return a, err
+		}
+	}
+}
+
 func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (all []offer, err error) {
 	add := func(id string, reach membership.Reach, config []byte) {
 		all = append(all, offer{ID: id, Reach: reach, Running: id == n.Dir.NodeID(), SealConfig: config,
@@ -182,7 +193,7 @@ func (n *Node) formerView(ctx context.Context, id string) (*fsm.View, error) {
 // fetch returns a former state of the named node as a backup.
 func (n *Node) fetch(ctx context.Context, name, id string) (data []byte, _ error) {
 	for int64(len(data)) < maxStateBytes {
-		part, err := call(ctx, n, name, methodRead, readRequest{ID: id, Offset: len(data)}, n.serveRead)
+		part, err := callPatiently(ctx, n, name, methodRead, readRequest{ID: id, Offset: len(data)}, n.serveRead)
 		if err != nil {
 			return nil, err
 		}

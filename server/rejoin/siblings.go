@@ -46,6 +46,7 @@ func (r *run) withViews(ctx context.Context, states []*state, use func()) {
 		if s.unread = r.read(ctx, s, next); s.unread == nil {
 			return
 		}
+		r.Logger.WarnContext(ctx, "a rejoin cannot read a saved state", "error", s.unread)
 	}
 	_ = next(nil) // It returns no error.
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
@@ -98,12 +97,7 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 			q.GivenUp = append(q.GivenUp, f.ID)
 		}
 	}
-	offers, err := call(ctx, n, record.Name, methodList, q, n.serveList)
-	// A node that has just joined answers once it knows the members.
-	for began := time.Now(); rpc.KindOf(err) == rpc.KindCannotConfirm && time.Since(began) < confirmTimeout &&
-		transport.Pause(ctx, joinPoll); {
-		offers, err = call(ctx, n, record.Name, methodList, q, n.serveList)
-	}
+	offers, err := callPatiently(ctx, n, record.Name, methodList, q, n.serveList)
 	for _, f := range formers {
 		all = append(all, &state{node: cmp.Or(f.Name, record.Name), host: record.Name, record: f, silent: err,
 			awaited: f.Name == "" && (!record.Removed || record.Allowed)})

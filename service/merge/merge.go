@@ -213,7 +213,7 @@ func (m *merger) closeOutdated(ctx context.Context) error {
 	}
 	defer r.Release()
 	return closeWhere(ctx, r, func(r *gate.Request, ref fsm.Ref, item *kms.OpenItem) bool {
-		return m.rejoining && m.isOutdated(ref, item) || isResolved(r, ref, item)
+		return m.rejoining && m.isOutdated(ref, item) || m.endsDoubt(ref, item) || isResolved(r, ref, item)
 	})
 }
 

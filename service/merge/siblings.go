@@ -131,12 +131,21 @@ func (s *secretMerge) mayBeDestroyedBeside() bool {
 	})
 }
 
+func (m *merger) savedState() subject {
+	return subject{what: "saved state", name: "of node " + m.beside.Node}
+}
+
+// endsDoubt reports whether an item is from planDoubt, and this merge has left nothing in that state.
+func (m *merger) endsDoubt(ref fsm.Ref, item *kms.OpenItem) bool {
+	return subject{what: item.What, name: item.Name} == m.savedState() && m.itemRef(item) == ref && !m.stranded.Load()
+}
+
 // planDoubt opens an item for a secondary state that must be kept.
 func (m *merger) planDoubt(*gate.Request) (*plan, error) {
 	p := &plan{Change: gate.Change{Event: eventCompared}}
 	if m.isSecondary() && m.stranded.Load() {
-		p.remind(subject{what: "saved state", name: "of node " + m.beside.Node}, "is kept, because it may have the "+
-			"only copy of a key or secret. Start all returning nodes and repeat the rejoin, which lists the details")
+		p.remind(m.savedState(), "is kept, because it may have the only copy of a key or secret. "+
+			"Start all returning nodes and repeat the rejoin, which lists the details")
 	}
 	return p, nil
 }

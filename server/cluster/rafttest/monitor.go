@@ -2,7 +2,7 @@
 // and apply, and it can hold, drop or reset single messages.
 //
 // A test makes one [Monitor] for its cluster, and gives each run of a node a new [Probe]. The monitor needs to be told
-// nothing else: it notices by itself that a directory was put back, recovered or taken over in a failover. It
+// little else: it notices by itself that a directory was put back, recovered or taken over in a failover. It
 // therefore cannot tell an old copy from a disk that lost a synced write, and reports neither as a falling term.
 package rafttest
 
@@ -103,6 +103,17 @@ func Watch(tb testing.TB) *Monitor {
 		}
 	})
 	return m
+}
+
+// Fork begins another history for a stopped sole voter whose directory was put back. It will elect itself without
+// entries that it has committed, which Raft cannot prevent.
+func (m *Monitor) Fork(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	histories, fork := m.running[name].disk.histories, newHistory()
+	for term := range histories {
+		histories[term] = fork
+	}
 }
 
 // TakeViolations returns the violations in the order in which they occurred, and forgets them.
