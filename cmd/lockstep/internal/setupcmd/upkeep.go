@@ -101,8 +101,8 @@ func (p *plan) checkKept(n node, backups, retention bool) error {
 	}
 	if changes != nil {
 		return fmt.Errorf("%s has other settings, and setup never overwrites files. If no node has started yet, "+
-			"choose another --out. Otherwise, edit each node's config.yaml: %s, and run this command again",
-			file, strings.Join(changes, ", "))
+			"choose another --out. Otherwise, edit each node's config.yaml: %s. Then repeat this command, install "+
+			"the files, and restart and unseal one node at a time", file, strings.Join(changes, ", "))
 	}
 	file = p.path(n.name, dropInFile)
 	if old, err := readText(file); err == nil && backups && !strings.Contains(string(old), writablePath(to)) {
@@ -142,11 +142,11 @@ func (p *plan) warnOfUpkeep(app *cli.App) {
 	}
 	if noBackups != nil {
 		app.Say("Warning: without --backup-to, no backups are scheduled on " + strings.Join(noBackups, ", ") +
-			". To add them now, set backup.schedule and backup.to in config.yaml.")
+			". For instructions, repeat this command with that flag.")
 	}
 	if noRetention != nil {
 		app.Say("Warning: without --audit-retain-size, the audit log will fill the disk of " +
-			strings.Join(noRetention, ", ") + ". To limit it now, set audit.retain_size in config.yaml.")
+			strings.Join(noRetention, ", ") + ". For instructions, repeat this command with that flag.")
 	}
 	if p.newUpkeepFile != "" && len(p.asked) < len(p.all) {
 		app.Say("Warning: the backup and audit settings of the other nodes were not changed.")
