@@ -207,7 +207,7 @@ func TestSetupRefusesBeforeItWrites(t *testing.T) {
 		"a=*.h": "neither", "a=:8200": "neither", "a=h a=i": "two nodes", "a=h b=H": "same port",
 		"a=h b=h:8300": "same port", "a=localhost b=127.0.0.1": "same port", "a=h b=::1": "loopback",
 		"a=h --host i:1": "--host", "a=h -o yaml": "--output", "a=" + strings.Repeat("h", 250): "too long",
-		"a=h --backup-to b": "absolute", "a=h --backup-to /srv/../home/b": "cannot keep", "a=h --backup-to s3://": "form",
+		"a=h --backup-to b": "absolute", "a=h --backup-to /a/../home": "cannot keep", "a=h --backup-to s3://": "form",
 		"a=h --backup-to /var/tmp": "cannot keep", "a=h --backup-to nfs://b": "not supported",
 		"a=h --backup-to /mnt/": "purpose", "a=h --backup-to /var/lib/lockstep/data/b": "purpose",
 		"a=::1 b=localhost --backup-to prod/b/data": "purpose", `a=h --backup-to /a"b`: "quotes",

@@ -70,7 +70,7 @@ func (p *plan) writeDropIn(dir string) error {
 	if has, err := readUpkeep(filepath.Join(dir, configFile)); err != nil || has.Backup.To != to {
 		return err
 	}
-	return outfile.Replace(file, []byte(`# Lets the node write backups. Install in /etc/systemd/system/lockstep.service.d.
+	return outfile.Replace(file, []byte(`# Allows backups. Install in /etc/systemd/system/lockstep.service.d.
 # With the "-", the node starts even if the directory is missing.
 [Service]
 `+writablePath(to)+"\n"), 0o644)
