@@ -136,6 +136,16 @@ var Advice = map[string]string{
 	"backup": "check the node's log and the backup destination (backup.to); meanwhile, back up manually: " +
 		"'lockstep operator snapshot save FILE'",
 
+	BackupAhead: "the nodes may have been reverted, so repeat any recent revocations. The backup is kept until you " +
+		"merge it completely: 'lockstep operator snapshot merge FILE'",
+	"backup_none": "take one now, and store it on another machine: " + saveManually + ". This reminder ends with " +
+		"the first scheduled backup, which needs backup.schedule and backup.to on every node",
+	"backup_gone": "unless a job moved the file, check the destination (backup.to) and take a backup: " + saveManually,
+	"backup_shares": "keep the old shares. If no new backup appears within a minute, check the node's log and take " +
+		"one: " + saveManually,
+	"backup_trouble": "check the node's log, and repair or mount the destination (backup.to). Meanwhile: " +
+		saveManually,
+
 	"backup_held": "unless this is a rehearsal, review the keys that are pending deletion, then run " +
 		"'lockstep operator snapshot release'. Add --hold-deletions if you still have nodes or backups to merge",
 	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",

@@ -80,7 +80,7 @@ func (r *Report) judgeClusterBackups() {
 		}
 	}
 	if waits {
-		r.Warn("backup_held", "no backups are made until the %s is released", "restore")
+		r.Warn("backup_held", "no backups are made until the restore is released")
 	}
 	r.remindOfBackups(current)
 	// emptyNodeAdvice advises a restore only if no node is initialized.

@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -16,20 +15,7 @@ const BackupAhead = "backup_ahead"
 
 const saveManually = "'lockstep operator snapshot save lockstep.backup'"
 
-// backupReminders is the part of Advice for the reminders about backups.
-var backupReminders = map[string]string{
-	BackupAhead: "the nodes may have been reverted, so repeat any recent revocations. The backup is kept until you " +
-		"merge it completely: 'lockstep operator snapshot merge FILE'",
-	"backup_none": "take one now, and store it on another machine: " + saveManually + ". This reminder ends with " +
-		"the first scheduled backup, which needs backup.schedule and backup.to on every node",
-	"backup_gone": "unless a job moved the file, check the destination (backup.to) and take a backup: " + saveManually,
-	"backup_shares": "keep the old shares. If no new backup appears within a minute, check the node's log and take " +
-		"one: " + saveManually,
-	"backup_trouble": "check the node's log, and repair or mount the destination (backup.to). Meanwhile: " +
-		saveManually,
-}
-
-func init() { maps.Copy(Advice, backupReminders) }
+var backupReminders = []string{BackupAhead, "backup_none", "backup_gone", "backup_shares", "backup_trouble"}
 
 // remindOfBackups compares the backups with the cluster, given the health of its current nodes.
 func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
@@ -62,9 +48,9 @@ func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
 	})
 	switch b := r.Backup; {
 	case b != nil && b.OldShares:
-		r.Warn("backup_shares", "the newest scheduled backup needs the key shares from before the %s", "rekey")
+		r.Warn("backup_shares", "the newest scheduled backup needs the key shares from before the rekey")
 	case hasKeys && noBackupFound(b) && !explained:
-		r.Warn("backup_none", "the cluster has keys, but no scheduled backup was %s", "found")
+		r.Warn("backup_none", "the cluster has keys, but no scheduled backup was found")
 	}
 }
 

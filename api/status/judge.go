@@ -17,9 +17,12 @@ import (
 )
 
 // Warn adds a warning for the operator. The parameter check selects the warning's entry in the map Advice. Any {} in
-// the advice is replaced by args[0], so at least one argument is required.
+// the advice is replaced by args[0].
 func (r *Report) Warn(check, format string, args ...any) {
-	advice := strings.ReplaceAll(cmp.Or(Advice[check], Advice["told"]), "{}", fmt.Sprint(args[0]))
+	advice := cmp.Or(Advice[check], Advice["told"])
+	if len(args) > 0 {
+		advice = strings.ReplaceAll(advice, "{}", fmt.Sprint(args[0]))
+	}
 	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: advice}
 	r.Warnings, r.Findings = append(r.Warnings, f.Text), append(r.Findings, f)
 }

@@ -22,7 +22,7 @@ const OpenTrust = "open_trust"
 
 // IsReminder reports whether a finding only asks for a review, and so must not change an exit status.
 func IsReminder(f kms.Finding) bool {
-	if _, ok := backupReminders[f.Check]; ok {
+	if slices.Contains(backupReminders, f.Check) {
 		return true
 	}
 	if isNotice(f) || f.Check == "audit_missed" { // A sink that still fails is reported as audit_sink.
