@@ -34,6 +34,20 @@ func TestOnlyACompleteMergeSettlesABackup(t *testing.T) {
 	}
 }
 
+func TestMarksNeitherStopNorSurviveARestore(t *testing.T) {
+	w := newWorld(t)
+	marked := func() bool { _, ok := w.State().Get(fsm.KindRestore, "backups"); return ok }
+	w.beforeSwitch = func() { w.must(w.keeper.AfterMerge(t.Context(), w.State(), true)) }
+	if w.beforeSwitch(); !marked() {
+		t.Fatal("no marks were written")
+	}
+	w.saved = w.save()
+	w.must(w.stage(1))
+	if w.must(w.restore(1)); marked() {
+		t.Error("the marks survived")
+	}
+}
+
 // A revert begins no epoch, so both histories use the same version numbers.
 func TestMergeAfterARevert(t *testing.T) {
 	w := newWorld(t)

@@ -38,7 +38,7 @@ func (s *Schedule) readManifests(ctx context.Context, own archive.Name, files []
 		}
 		b := stored{Name: n, size: f.Size, manifest: known[f]}
 		if n == s.newest.Name || b.manifest == nil && time.Since(began) < manifestTime {
-			b.manifest, b.err = ReadManifest(ctx, s.Store, n)
+			b.manifest, b.err = ReadManifest(ctx, s.Store, n.String())
 		}
 		if !errors.Is(b.err, fs.ErrNotExist) {
 			s.manifests[f] = b.manifest
@@ -122,9 +122,11 @@ func hasOldShares(v *fsm.View, m *archive.Manifest) bool {
 
 // needsExtra reports whether a period that has had its backup needs another.
 func (s *Schedule) needsExtra(own archive.Name, leads bool) bool {
-	m := s.last.manifest
-	mergedSince := func(end span) bool { return m != nil && m.Epoch == end.Epoch && m.Index < end.Index }
-	return hasOldShares(s.Keeper.FSM.View(), m) || slices.ContainsFunc(s.marks.LastMerge, mergedSince) ||
+	v, m := s.Keeper.FSM.View(), s.last.manifest
+	mergedSince := func(end span) bool { // No backup can satisfy an index that the state has not reached.
+		return m != nil && m.Epoch == end.Epoch && m.Index < end.Index && end.Index <= v.Index()
+	}
+	return hasOldShares(v, m) || slices.ContainsFunc(s.marks.LastMerge, mergedSince) ||
 		s.isGone() && !s.replaced.Equal(own.Made.Truncate(s.Every)) && (leads || s.last.Node == own.Node)
 }
 

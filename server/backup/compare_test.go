@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
 )
 
 // site is a cluster whose nodes share one state machine, and whose clock the test drives.
@@ -280,6 +281,73 @@ func TestUnreadManifestsAreKept(t *testing.T) {
 			c.Errorf("%+v", n.State())
 		}
 	})
+}
+
+func TestMergeSurvivesAFailedMark(t *testing.T) {
+	for _, level := range []uint32{5, 6} {
+		onSite(t, level, func(c *site) {
+			file, lost := c.lose(1)
+			n := c.node("a", true, "")
+			c.days(1, n)
+			c.write(1)
+			n.Keeper.Propose = func(context.Context, *fsm.Txn) (fsm.Outcome, error) {
+				return fsm.Outcome{}, errors.New("no leader")
+			}
+			c.must(n.Keeper.AfterMerge(c.Context(), lost, true))
+			n.Keeper.Propose = c.propose
+			c.after(checkInterval, n)
+			c.ahead(n, "")
+			c.count(3)
+			m, err := ReadManifest(c.Context(), n.Store, file)
+			c.must(err)
+			merges, err := ReadMerges(c.Context(), n.Store, n.newest.String())
+			if err != nil || merges.Has(m) != (level == 6) {
+				c.Errorf("level %d: the extra backup records %v: %v", level, merges, err)
+			}
+		})
+	}
+}
+
+func TestLostMergeCausesNoBackups(t *testing.T) {
+	onSite(t, 5, func(c *site) {
+		image, n := c.state.View(), c.node("a", true, "")
+		c.write(9)
+		c.must(n.Keeper.AfterMerge(c.Context(), image, false))
+		c.boot(image)
+		n = c.node("a", true, n.Keeper.MarksFile)
+		c.after(0, n)
+		c.after(relistInterval, n)
+		c.count(1)
+	})
+}
+
+func TestDamagedMarksStopRetentionUntilDeleted(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		n := c.node("a", true, "")
+		c.must(os.WriteFile(n.Keeper.MarksFile, []byte("?"), 0o600))
+		c.days(6, n)
+		c.count(6)
+		c.must(os.Remove(n.Keeper.MarksFile))
+		if c.days(1, n); len(made(c.T, c.dir)) > 4 || n.State().Trouble != "" {
+			c.Errorf("%q, %+v", made(c.T, c.dir), n.State())
+		}
+	})
+}
+
+func TestAheadInABucket(t *testing.T) {
+	service, k := s3test.Start(t), keeper(t, "b")
+	bucket, err := store.At(store.Scheme+s3test.Bucket+"/backups", service.Getenv)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lost, n := newNode(t, "b", bucket, true), newNode(t, "a", bucket, true)
+	k.FSM.Apply(&raft.Log{Index: 9, Data: fsm.EncodeDropTombstones(2)})
+	lost.Keeper, n.Confirm = k, func(context.Context) error { return nil }
+	lost.Look(t.Context())
+	n.Look(t.Context())
+	if s := n.State(); s.Ahead != lost.newest.String() || s.Made == nil || s.Trouble != "" || s.Destination != "" {
+		t.Errorf("%+v", s)
+	}
 }
 
 func FuzzMarks(f *testing.F) {

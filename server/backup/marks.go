@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
 const (
@@ -24,6 +25,9 @@ const (
 	eventMarks        = "backups.marked"
 	maxSpans          = 1024 // per list, so that the marks fit into a record
 )
+
+var errDamagedMarks = errors.New("the file is damaged, so this node removes no backups. Merge any backups from " +
+	"before a revert of the nodes, then delete the file")
 
 // span selects the states of an epoch whose log time is from From to To, inclusive.
 type span struct {
@@ -87,6 +91,36 @@ func marksIn(v *fsm.View) (marks, error) {
 	return decodeMarks(r.Body)
 }
 
+// Merges are the states that a cluster has merged completely.
+type Merges []span
+
+// Has reports whether a backup's state is among them.
+func (all Merges) Has(m *archive.Manifest) bool { return anyHas(all, m) }
+
+// ReadMerges verifies a whole backup, and returns the merges that it records.
+func ReadMerges(ctx context.Context, p store.Store, name string) (Merges, error) {
+	c, err := p.Open(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	f, err := archive.Open(c, c.Size())
+	if err != nil {
+		return nil, err
+	}
+	var found marks
+	err = f.Manifest.Scan(f.Snapshot(), func(ref fsm.Ref, r fsm.Record) (err error) {
+		if ref.Kind == fsm.KindRestore && ref.ID == marksID {
+			found, err = decodeMarks(r.Body)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return found.Merged, nil
+}
+
 // mark adds to this node's marks, and returns them together with the cluster's. The result is usable after an error,
 // but may be incomplete or not durable.
 func (k *Keeper) mark(add marks) (marks, error) {
@@ -100,6 +134,9 @@ func (k *Keeper) mark(add marks) (marks, error) {
 		err = nil
 	}
 	saved, damaged := decodeMarks(body)
+	if damaged != nil {
+		saved, damaged = marks{}, errDamagedMarks
+	}
 	shared, unreadable := marksIn(k.FSM.View())
 	k.marks = k.marks.with(saved).with(add)
 	err = errors.Join(err, damaged, unreadable)
@@ -141,26 +178,29 @@ func (k *Keeper) replicate(ctx context.Context, add marks) (err error) {
 	return err
 }
 
-// AfterMerge implements gate.Cluster.
+// AfterMerge implements gate.Cluster. The merge is already committed, so a failure is only logged. At worst, its
+// source stays marked as ahead.
 func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) error {
 	v := k.FSM.View()
 	add := marks{LastMerge: []span{{Epoch: v.Epoch(), Index: v.Index()}}}
 	if complete {
 		add.Merged = historyOf(from)
 	}
+	var err error
 	if level.Taken(v, level.BackupMarks) {
-		return k.replicate(ctx, add)
+		if err = k.replicate(ctx, add); err == nil {
+			return nil
+		}
+	} else if complete {
+		_, err = k.Propose(ctx,
+			&fsm.Txn{ID: mergeNotice(from.Summary().Digest), Event: eventMarks, Based: k.LogNow(), Long: true})
 	}
-	defer k.merges.Add(1)
-	if _, err := k.mark(add); err != nil {
-		k.Logger.WarnContext(ctx, "the backup marks could not be saved", "error", err)
+	_, unsaved := k.mark(add) // The schedule replicates them before its next backup, if it can.
+	k.merges.Add(1)
+	if err = errors.Join(err, unsaved); err != nil {
+		k.Logger.WarnContext(ctx, "the merge could not be recorded in the backup marks", "error", err)
 	}
-	if !complete {
-		return nil
-	}
-	notice := &fsm.Txn{ID: mergeNotice(from.Summary().Digest), Event: eventMarks, Based: k.LogNow(), Long: true}
-	_, err := k.Propose(ctx, notice)
-	return err
+	return nil
 }
 
 // mergeNotice returns the id of the empty transaction that announces a complete merge while marks cannot be

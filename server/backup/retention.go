@@ -30,7 +30,7 @@ func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []
 	add := func(file string, hidden bool) {
 		switch n, ok := archive.ParseName(file); {
 		case !ok || n.Cluster != own.Cluster:
-		case !n.SameHistory(own) || s.protected[n] && s.isAhead(n):
+		case !n.SameHistory(own) || s.isAhead(n):
 			st.kept = append(st.kept, n)
 		case hidden:
 			st.hidden = append(st.hidden, n)
@@ -118,16 +118,19 @@ func (s *Schedule) recentlyResumed(ctx context.Context, own archive.Name, dated 
 		if within(n.Made) {
 			return false
 		}
-		if m, err := ReadManifest(ctx, s.Store, n); !isDamaged(err) {
+		if m, err := ReadManifest(ctx, s.Store, n.String()); !isDamaged(err) {
 			return err != nil || !within(time.UnixMilli(m.Made))
 		}
 	}
 	return false
 }
 
-// ReadManifest returns the manifest of a scheduled backup, without verifying the rest of the file.
-func ReadManifest(ctx context.Context, p store.Store, n archive.Name) (*archive.Manifest, error) {
-	c, err := p.Open(ctx, n.String())
+// ReadManifest returns the manifest of a backup, without verifying the rest of the file.
+func ReadManifest(ctx context.Context, p store.Store, name string) (*archive.Manifest, error) {
+	if err := ctx.Err(); err != nil { // A directory ignores ctx.
+		return nil, err
+	}
+	c, err := p.Open(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -151,9 +154,9 @@ func (s *Schedule) removeExpired(ctx context.Context, made archive.Name, st *inv
 	}
 	// A future-dated backup expires together with the first backup whose state is at least as recent.
 	if len(old) > 0 && len(st.future) > 0 {
-		if last, err := ReadManifest(ctx, s.Store, old[len(old)-1]); err == nil {
+		if last, err := ReadManifest(ctx, s.Store, old[len(old)-1].String()); err == nil {
 			for _, n := range st.future {
-				if m, err := ReadManifest(ctx, s.Store, n); err == nil && m.Index <= last.Index {
+				if m, err := ReadManifest(ctx, s.Store, n.String()); err == nil && m.Index <= last.Index {
 					all = append(all, n)
 				}
 			}

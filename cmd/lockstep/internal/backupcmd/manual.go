@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -32,7 +33,7 @@ func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string,
 			continue
 		}
 		file := cli.Cell(text.ShellWord(store.Join(at, f.Name)))
-		switch m, err := manifestOf(ctx, p, f.Name); {
+		switch m, err := backup.ReadManifest(ctx, p, f.Name); {
 		case errors.Is(err, archive.ErrFile) && !strings.HasSuffix(f.Name, archive.Suffix):
 		case err != nil:
 			unchecked = append(unchecked, file)
@@ -55,21 +56,4 @@ func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string,
 
 func compareStates(a, b *archive.Manifest) int {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Index, b.Index))
-}
-
-// manifestOf is like backup.ReadManifest for a file of any name.
-func manifestOf(ctx context.Context, p store.Store, name string) (*archive.Manifest, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	c, err := p.Open(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	f, err := archive.Open(c, c.Size())
-	if err != nil {
-		return nil, err
-	}
-	return &f.Manifest, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/server/backup"
@@ -14,6 +15,9 @@ import (
 )
 
 var errNoScheduledBackup = errors.New("has no scheduled backup")
+
+const revertWarning = "Warning: skipped a backup that has newer keys if the nodes were reverted to a\n" +
+	"disk snapshot. In that case, restore this file, and merge the selected one:\n  "
 
 // maxBackupsCompared limits the search of backupSeries.newest. The search starts at the result of lastByDate, and opens
 // at most this many backups in each direction.
@@ -47,15 +51,22 @@ func (h backupSeries) supersedes(other backupSeries, now time.Time) bool {
 // newest returns the backup with the latest state. It compares the Raft indexes in the backups' manifests, because
 // the dates come from clocks that may have been wrong. If the backup with the latest date cannot be read, newest
 // returns it anyway, so that the caller reports the damage.
+//
+// Reverted disks set the index back, so a backup that the latest one has merged is never newer.
 func (h backupSeries) newest(ctx context.Context, p store.Store, now time.Time) archive.Name {
 	newest := h.lastByDate(now)
-	best, err := backup.ReadManifest(ctx, p, newest)
+	best, err := backup.ReadManifest(ctx, p, newest.String())
 	if err != nil {
 		return newest
 	}
-	at := slices.Index(h, newest)
+	at, changed := slices.Index(h, newest), best.LogTime
+	merged := sync.OnceValue(func() backup.Merges {
+		all, _ := backup.ReadMerges(ctx, p, h[at].String()) // Without this proof, the user gets revertWarning.
+		return all
+	})
 	for _, n := range slices.Concat(h[at+1:min(len(h), at+maxBackupsCompared)], h[:min(at, maxBackupsCompared)]) {
-		if m, err := backup.ReadManifest(ctx, p, n); err == nil && m.Epoch == best.Epoch && m.Index > best.Index {
+		m, err := backup.ReadManifest(ctx, p, n.String())
+		if err == nil && m.Epoch == best.Epoch && m.Index > best.Index && (m.LogTime > changed || !merged().Has(m)) {
 			newest, best = n, m
 		}
 	}
@@ -64,8 +75,8 @@ func (h backupSeries) newest(ctx context.Context, p store.Store, now time.Time) 
 
 // hasLaterChange reports whether the last change in backup a is dated after that in b.
 func hasLaterChange(ctx context.Context, p store.Store, a, b archive.Name) bool {
-	first, errA := backup.ReadManifest(ctx, p, a)
-	second, errB := backup.ReadManifest(ctx, p, b)
+	first, errA := backup.ReadManifest(ctx, p, a.String())
+	second, errB := backup.ReadManifest(ctx, p, b.String())
 	return errA == nil && errB == nil && first.LogTime > second.LogTime
 }
 
@@ -117,8 +128,7 @@ func newestBackupIn(ctx context.Context, p store.Store, at string, files []store
 			at, whose, strings.Join(rivals, ", "))
 	}
 	if last := latest.lastByDate(now); last != n && hasLaterChange(ctx, p, last, n) {
-		notes = append(notes, "Skipped, but it may have newer keys if the nodes were reverted to a disk\n"+
-			"snapshot. In that case, specify this file instead, and merge the other one:\n  "+last.String())
+		notes = append(notes, revertWarning+store.Join(at, last.String()))
 	} else if latest[0] != n {
 		notes = append(notes, "Skipped because it has a later date but no newer data:\n  "+latest[0].String())
 	}

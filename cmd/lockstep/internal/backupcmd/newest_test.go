@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -18,12 +19,17 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// writeAtIndex writes a backup whose last change has that index.
+// writeAtIndex writes a backup whose last change has that index. It has merged the backup with index 77.
 func writeAtIndex(t *testing.T, w io.Writer, config []byte, index uint64) error {
 	write := fsm.Write{Kind: fsm.KindSealConfig, ID: seal.RecordID, Revision: 1, Body: config}
 	stamp := 1000 - int64(index) // As after a revert, the lower index is the later change.
-	data, err := fsm.EncodeBatch(stamp,
-		[]fsm.Txn{{ID: fsm.TxnID{1}, Event: "test", Based: 1, Writes: []fsm.Write{write}}})
+	marks, _ := cbor.Marshal(map[int][][]uint64{3: {{fsm.FirstEpoch, 1000 - 77, 1000 - 77, 77, 0}}})
+	var txns []fsm.Txn
+	for i, w := range []fsm.Write{write, {Kind: fsm.KindLevel, ID: fsm.LevelID(2), Revision: 1, Body: []byte{0}},
+		{Kind: fsm.KindRestore, ID: "backups", Revision: 1, Body: marks}} {
+		txns = append(txns, fsm.Txn{ID: fsm.TxnID{1, byte(i)}, Event: "test", Based: 1, Writes: []fsm.Write{w}})
+	}
+	data, err := fsm.EncodeBatch(stamp, txns)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,6 +73,7 @@ func TestNewestOfAPlace(t *testing.T) {
 			{"a", 1, -2, 1, false}, {"a", 1, -1, 2, true}, {"b", 1, -3, 1, true}, {"c", 1, -3, 1, true}}},
 		"dated in the future":     {files: []file{{"a", 1, 400, 5, false}, {"a", 1, -1, 5, true}}},
 		"the future has come":     {files: []file{{"a", 1, -1, 5, false}, {"a", 1, -2, 6, true}}},
+		"reverted and merged":     {files: []file{{"a", 1, -1, 5, true}, {"a", 1, -2, 77, false}}},
 		"our own clock is behind": {files: []file{{"a", 1, 2, 6, true}, {"a", 1, -1, 5, false}}},
 		"dated in the future before a restore": {files: []file{
 			{"a", 1, 400, 5, false}, {"a", 1, -9, 5, false}, {"a", restored(-8), -7, 2, true}}},
@@ -90,7 +97,7 @@ func TestNewestOfAPlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		n, notes, err := newestBackupIn(t.Context(), dir, dir.Path, files, now)
-		if name == "the future has come" && !strings.Contains(strings.Join(notes, ""), "may have newer keys") {
+		if name == "the future has come" && !strings.Contains(strings.Join(notes, ""), revertWarning) {
 			t.Errorf("%s: %q", name, notes)
 		}
 		said := n.String()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -119,11 +120,13 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 	if err != nil {
 		return nil, "", err
 	}
-	// Print these notes only to a terminal, because scripts expect silence on standard error when all is well.
-	if len(notes) > 0 && isTerminal(a.Err) {
-		fmt.Fprintln(a.Err, strings.Join(notes, "\n"))
+	for _, note := range notes {
+		// Scripts expect silence on standard error when all is well.
+		if isTerminal(a.Err) || strings.HasPrefix(note, revertWarning) {
+			fmt.Fprintln(a.Err, note)
+		}
 	}
-	if chosen, err := manifestOf(ctx, p, name.String()); err == nil { // The caller reports a damaged backup.
+	if chosen, err := backup.ReadManifest(ctx, p, name.String()); err == nil { // The caller reports a damaged backup.
 		a.sayNewerBackups(ctx, p, at, files, chosen)
 	}
 	c, err = p.Open(ctx, name.String())
