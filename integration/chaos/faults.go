@@ -97,6 +97,7 @@ var actions = map[string]action{
 	"rejoin": rejoin(noMistake), "rejoin-by-hand": onWayBack(rejoinByHand), "auto-unseal": withSites(addAutoUnseal),
 	"spare-rights": withSites(addSpareRights), "revoke-spare": revokeSpare, "touch-spare": touchSpare,
 	"write-secret": writeSecretAt, "resources": withSites(addResources), "change-metadata": changeMetadata,
+	"revert-voter": inSimulation(revertSoleVoter),
 }
 
 func inSimulation(do action) action {

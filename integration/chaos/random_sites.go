@@ -8,6 +8,9 @@ import (
 
 // Sites generates a schedule for a cluster that spans two or three sites.
 func Sites(seed uint64) Schedule {
+	if seed%23 == 22 {
+		return forked(seed)
+	}
 	a := &siteBuilder{scheduleBuilder: scheduleBuilder{Rand: newRand(seed, 8)}}
 	// Small clusters are more frequent, because they cost less.
 	layout := pick(a.Rand, "1+1r", "1+2r", "1+2r", "1+2r", "1+3r", "3+1r", "3+2r", "3+2r", "3+3r",

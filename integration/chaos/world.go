@@ -30,6 +30,8 @@ type World interface {
 type Simulation interface {
 	// Messages sets the faults of single messages between nodes, or ends them if f is nil.
 	Messages(f rafttest.Faults)
+	// Fork excuses the named sole voter, which is down, for electing itself from an old disk.
+	Fork(node string)
 	// WriteTime adds d to every write to a machine's Raft log.
 	WriteTime(machine int, d time.Duration)
 	// BareNode returns the node that runs on a machine in a schedule of consensus, or nil. It is called concurrently.

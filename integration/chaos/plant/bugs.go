@@ -259,6 +259,10 @@ var productBugs = []Bug{
 	{Name: "ancestor-ignored", Rules: []check.Rule{check.Merged}, Sites: true, edits: []edit{
 		{"service/merge/compare.go", "case c.base == nil:", "case BUG || c.base == nil:"},
 	}},
+	// A rejoin skips a state if another has at least its term and index.
+	{Name: "covered-state-dropped", Rules: kept, Sites: true, edits: []edit{
+		{"server/rejoin/merge.go", "case len(s.offer.SealConfig) == 0 ||", "OLD BUG && beside.Covered ||"},
+	}},
 	// A plain merge of a directory ends the reminder although changes are missing.
 	{Name: "merge-ends-reminder", Rules: []check.Rule{check.Reminded}, Sites: true, edits: []edit{
 		{"service/merge/rejoin.go", "!q.RepeatRevocations &&", "!BUG && OLD"},

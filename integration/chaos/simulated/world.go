@@ -119,6 +119,9 @@ func (w *world) tracef(format string, args ...any) {
 // Messages implements chaos.Simulation.
 func (w *world) Messages(f rafttest.Faults) { w.monitor.SetFaults(f) }
 
+// Fork implements chaos.Simulation.
+func (w *world) Fork(node string) { w.monitor.Fork(node) }
+
 // WriteTime implements chaos.Simulation.
 func (w *world) WriteTime(machine int, d time.Duration) {
 	m := w.machines[machine]
