@@ -220,14 +220,24 @@ type objects struct {
 func newObjects(t *testing.T, c *testcluster.Cluster) *objects {
 	t.Helper()
 	o := &objects{initial: map[string]string{}, aliases: []string{"alias/one", "alias/two"}}
-	a, err := c.Client().CreateAccount(background(t), &kms.CreateAccountRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	o.id, o.secret = a.AccessKeyID, string(a.SecretAccessKey)
+	// TestLinearizable makes proposals time out early, so these too can have unknown outcomes.
+	c.Eventually(30*time.Second, "an account", func(ctx context.Context) error {
+		a, err := c.Client().CreateAccount(ctx, &kms.CreateAccountRequest{})
+		if err == nil {
+			o.id, o.secret = a.AccessKeyID, string(a.SecretAccessKey)
+		}
+		return err
+	})
 	cl := c.NewClient(o.id, o.secret, c.Leader())
-	for range 3 {
-		key := createKey(t, cl, "from the start")
+	for i := range 3 {
+		var key string
+		c.Eventually(30*time.Second, "a key", func(ctx context.Context) error {
+			a, err := cl.CreateKey(ctx, &kms.CreateKeyRequest{}, client.IdempotencyKey(fmt.Sprint("initial-key-", i)))
+			if err == nil {
+				key = a.Key.KeyID
+			}
+			return err
+		})
 		o.keys = append(o.keys, key)
 		o.initial["key "+key] = string(kms.StateEnabled)
 		o.initial["keys"] = addTo(o.initial["keys"], key)
