@@ -16,7 +16,8 @@ const whatObject = "KMIP object"
 func (m *merger) objectSteps(now *catalog.View) (steps []step, accounts []string) {
 	forEachRecord(m.backup, fsm.KindObject, now, func(o *kms.Object) {
 		defer secret.Wipe(o.Value)
-		if arn := o.ARN(m.request.Partition); m.selected.selectsAll() && !m.isObjectAhead(o) || m.selected.secrets[arn] {
+		arn := o.ARN(m.request.Partition)
+		if m.selected.selectsAll() && !m.isObjectAhead(o) || m.selected.secrets[arn] {
 			ref := now.IDs().Object(o.Account, o.ID)
 			steps = append(steps, func(r *gate.Request) (*plan, error) { return m.planObject(r, ref, arn) })
 			accounts = append(accounts, o.Account)
