@@ -192,7 +192,7 @@ func (n *node) renewAPI(now time.Time) error {
 		return nil
 	case next.incompleteErr != nil:
 		return next.incompleteErr
-	case hasBadSignature(next.cert.Leaf, slices.Concat(next.cas, n.files.peer.Load().cas)):
+	case hasBadSignature(held.cert.Leaf, next.cert.Leaf, slices.Concat(next.cas, n.files.peer.Load().cas)):
 		return fmt.Errorf("the certificate in %s has an invalid signature", n.cfg.APITLS.CertFile)
 	}
 	if err := checkReplacement(held.cert.Leaf, next.cert.Leaf, hostOf(n.cfg.APIAddr), now); err != nil {
@@ -205,14 +205,18 @@ func (n *node) renewAPI(now time.Time) error {
 	return nil
 }
 
-// hasBadSignature reports whether one of the CAs is named as the certificate's issuer, but has not signed it. A file
-// that is being overwritten can parse as the new certificate with the old signature.
-func hasBadSignature(c *x509.Certificate, cas [][]byte) bool {
-	return len(c.AuthorityKeyId) > 0 && slices.ContainsFunc(cas, func(der []byte) bool {
-		ca, err := x509.ParseCertificate(der)
-		return err == nil && bytes.Equal(ca.SubjectKeyId, c.AuthorityKeyId) &&
-			ca.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) != nil
-	})
+// hasBadSignature detects a file that is being overwritten, which can parse as the new certificate with the old
+// signature. It judges only a renewal by the same known CA and algorithm: clients may verify what this node cannot.
+func hasBadSignature(current, next *x509.Certificate, cas [][]byte) bool {
+	isSigned := func(c *x509.Certificate) bool {
+		return slices.ContainsFunc(cas, func(der []byte) bool {
+			ca, err := x509.ParseCertificate(der)
+			return err == nil && ca.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
+		})
+	}
+	return len(next.AuthorityKeyId) > 0 && bytes.Equal(next.AuthorityKeyId, current.AuthorityKeyId) &&
+		bytes.Equal(next.RawIssuer, current.RawIssuer) && next.SignatureAlgorithm == current.SignatureAlgorithm &&
+		isSigned(current) && !isSigned(next)
 }
 
 // checkReplacement returns an error if clients would reject the new API certificate although they accept the current

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"log/slog"
 	"net"
@@ -90,6 +91,14 @@ func TestHalfOverwrittenCertificate(t *testing.T) {
 	}
 	if err != nil || !files.api.Load().cert.Leaf.Equal(renewed) {
 		t.Errorf("the whole certificate was not loaded: %v", err)
+	}
+	otherAlgorithm, otherIssuer := *renewed, *renewed
+	otherAlgorithm.SignatureAlgorithm = x509.UnknownSignatureAlgorithm
+	otherIssuer.RawIssuer, otherIssuer.Signature = []byte("a CA with the same key ID"), nil
+	cas := [][]byte{ca.Cert.Raw}
+	if hasBadSignature(old, &otherAlgorithm, cas) || hasBadSignature(old, &otherIssuer, cas) ||
+		hasBadSignature(old, renewed, nil) {
+		t.Error("a signature that the node cannot check was refused")
 	}
 }
 

@@ -24,7 +24,7 @@ func certRenew() *cobra.Command {
 		Long: `Replaces each FILE with a new certificate for the same names and key. The command does not need the
 certificate's private key, and also renews expired certificates. Copy the renewed files to the nodes, which load them
 without a restart. Each FILE is saved as FILE.old and then written in place, so running containers that mount it
-get the new certificate too.
+get the new certificate too. A file with hard links is replaced instead.
 
 --host adds a DNS name or IP address, such as that of a load balancer, to every renewed certificate.
 

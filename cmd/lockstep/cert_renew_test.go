@@ -7,18 +7,19 @@ import (
 	"testing"
 )
 
-// A hard link follows the inode, as a container's mount of a single file does.
+// A container's mount of a single file follows the inode.
 func TestRenewalWritesInPlace(t *testing.T) {
 	t.Chdir(t.TempDir())
 	outputOf(t, nil, "", "cert", "ca")
 	outputOf(t, nil, "", "cert", "node", "a")
-	mustSucceed(t, os.Link("a.pem", "mounted"), os.Symlink("a.pem", "link"), os.Chmod("a.pem", 0o440))
+	mounted, err := os.Stat("a.pem")
+	mustSucceed(t, err, os.Symlink("a.pem", "link"), os.Chmod("a.pem", 0o440))
 	for _, name := range []string{"a.pem", "link"} {
 		old := filesBelow(t)[name]
 		outputOf(t, nil, "", "cert", "renew", name)
 		info, err := os.Stat("a.pem")
 		mustSucceed(t, err)
-		if f := filesBelow(t); f[name] == old || f["mounted"] != f[name] || f[name+".old"] != old ||
+		if f := filesBelow(t); f[name] == old || !os.SameFile(mounted, info) || f[name+".old"] != old ||
 			info.Mode() != 0o440 {
 			t.Errorf("%s was not saved and then renewed in place, or has the mode %s", name, info.Mode())
 		}

@@ -52,11 +52,12 @@ func (f *File) commitInPlace(keep bool) (kept string, err error) {
 }
 
 // Overwrite is like Replace, but keeps the file's inode, so that a container which has mounted the file sees the new
-// content. A crash can leave a mixture of both contents, so save the old one first.
+// content. A crash can leave a mixture of both contents, so save the old one first. A file with hard links is
+// replaced, because its other names, such as those of a copy made with cp -l, must keep their content.
 func Overwrite(name string, content []byte, mode fs.FileMode) error {
 	target, err := follow(name)
 	old, statErr := os.Stat(target)
-	if err != nil || statErr != nil || !old.Mode().IsRegular() || isPlanted(target) {
+	if err != nil || statErr != nil || !old.Mode().IsRegular() || isPlanted(target) || hasHardLinks(old) {
 		return Replace(name, content, mode)
 	}
 	f := &File{target: target, old: old, mode: inheritedMode(old, mode)}
@@ -67,10 +68,10 @@ func Overwrite(name string, content []byte, mode fs.FileMode) error {
 		f.inPlace, err = os.OpenFile(target, os.O_WRONLY, 0)
 		err = errors.Join(err, os.Chmod(target, old.Mode()))
 	}
-	if err == nil {
-		_, err = f.Write(content)
+	if err != nil {
+		return Replace(name, content, mode)
 	}
-	if err == nil {
+	if _, err = f.Write(content); err == nil {
 		_, err = f.Commit(false)
 	}
 	return err

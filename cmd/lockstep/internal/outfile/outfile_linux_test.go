@@ -94,3 +94,32 @@ func TestMountedFile(t *testing.T) {
 		want(t, source, "much longer", 0o640, 0)
 	}
 }
+
+func TestOverwriteLeavesHardLinksAlone(t *testing.T) {
+	t.Chdir(t.TempDir())
+	must(t, os.WriteFile("file", []byte("old"), 0o600))
+	must(t, os.Link("file", "copy"))
+	must(t, Overwrite("file", []byte("new"), 0o600))
+	want(t, "file", "new", 0o600, os.Geteuid())
+	want(t, "copy", "old", 0o600, os.Geteuid())
+}
+
+func TestOverwriteWritesWhateverReplaceWrites(t *testing.T) {
+	const user = 4321
+	t.Chdir(t.TempDir())
+	if err := os.Chown(".", user, 0); err != nil {
+		t.Skip("giving a file away needs root: ", err)
+	}
+	for _, name := range []string{"own", "other"} {
+		must(t, os.WriteFile(name, []byte("old"), 0o440))
+	}
+	must(t, os.Chown("own", user, 0))
+	runtime.LockOSThread() // Only this thread loses root's file permissions.
+	must(t, unix.Setfsuid(user))
+	defer func() { must(t, unix.Setfsuid(0)) }()
+	must(t, Overwrite("own", []byte("new"), 0o644))
+	want(t, "own", "new", 0o440, user)
+	if Overwrite("other", nil, 0o644) == nil || Replace("other", nil, 0o644) == nil {
+		t.Error("another user's read-only file was written")
+	}
+}

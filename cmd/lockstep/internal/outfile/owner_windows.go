@@ -6,3 +6,5 @@ import "io/fs"
 func ownerOf(fs.FileInfo) (user, group int) { return -1, -1 }
 
 func sameDevice(_, _ fs.FileInfo) bool { return true }
+
+func hasHardLinks(fs.FileInfo) bool { return false }
