@@ -241,7 +241,7 @@ func TestSetupPrintsTheStepsOfThePage(t *testing.T) {
 			t.Errorf("the page lacks %q", step[1])
 		}
 	}
-	if len(steps) < 19 {
+	if len(steps) < 13 {
 		t.Error(said)
 	}
 }

@@ -13,7 +13,7 @@ func TestSetupRemembersBackupsAndRetention(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const dir = "/mnt/100% #1: kms"
 	outputOf(t, nil, "", "setup", "--out", "prod", "a=a", "--backup-to", dir+"/", "--audit-retain-size", "256MiB")
-	if said := setUp(t, 0, "b=b"); strings.Contains(said, "Warning") || !strings.Contains(said, "700 '"+dir+"'\n") {
+	if said := setUp(t, 0, "b=b"); strings.Contains(said, "Warning") || !strings.Contains(said, "Mount the backup") {
 		t.Error(said)
 	}
 	said := setUp(t, 0, "c=c --backup-to s3://b/p")
@@ -63,7 +63,7 @@ func TestSetupAddsBackupsToExistingFolders(t *testing.T) {
 	refuses("--backup-to /b", `backup.to to "/b"`)
 	edit("/b")
 	said := setUp(t, 0, "a=a") + setUp(t, 0, "a=a --backup-to /b")
-	if strings.Contains(said, "Warning") || strings.Count(said, "a/backup.conf") != 1 {
+	if strings.Contains(said, "Warning") || strings.Count(said, "Mount the backup") != 1 {
 		t.Error(said)
 	}
 	edit("/c")

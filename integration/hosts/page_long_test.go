@@ -70,7 +70,7 @@ func (o *operator) await(command, text string, times int) {
 func TestThreeHostsByThePage(t *testing.T) {
 	steps := blocks(t, installPage, "Set up the cluster", 5)
 	commands := strings.Split(strings.TrimSpace(strings.ReplaceAll(strings.Join(steps, ""), "\\\n", "")), "\n")
-	if n := len(slices.Compact(slices.Sorted(slices.Values(commands)))); n > 12 {
+	if n := len(slices.Compact(slices.Sorted(slices.Values(commands)))); n > 9 {
 		t.Fatalf("the page has %d different commands", n)
 	}
 	deb, shared := os.Getenv("LOCKSTEP_TEST_DEB"), t.TempDir()
@@ -122,6 +122,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 	}
 	// The doctor also judges the free space of the machine that runs the test, so its exit status is not checked.
 	said := o.follow(strings.TrimSpace(blocks(t, installPage, "Next steps", 1)[0])+" || true", "")
+	said = regexp.MustCompile(`not checked: .*: disk growth`).ReplaceAllString(said, "") // The nodes are too new.
 	if regexp.MustCompile("no backups|backup failed|not checked").MatchString(said) {
 		t.Errorf("the doctor says: %s", said)
 	}

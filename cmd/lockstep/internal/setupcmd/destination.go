@@ -76,8 +76,8 @@ func (p *plan) writeDropIn(dir string) error {
 `+writablePath(to)+"\n"), 0o644)
 }
 
-// backupSteps returns what a node's destination needs before the node starts: a paragraph, and commands for the node.
-func (p *plan) backupSteps(n node) (note, commands string) {
+// backupNote says what a node's destination needs before the node starts.
+func (p *plan) backupNote(n node) (note string) {
 	u, _ := readUpkeep(p.path(n.name, configFile)) // warnOfUpkeep reports the error.
 	const bucket = "\nFor the backup bucket, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and\nAWS_REGION "
 	switch to, shared := u.Backup.To, n.sharesMachine(p.all); {
@@ -92,9 +92,6 @@ func (p *plan) backupSteps(n node) (note, commands string) {
 	case exists(p.path(n.name, dropInFile)):
 		note = "\nMount the backup storage on each node first. The backup directory will belong\n" +
 			"to the user lockstep, which needs the same user ID on all nodes that share it.\n"
-		commands = fmt.Sprintf("  sudo install -d -o lockstep -m 700 %s\n"+
-			"  sudo install -Dm644 -t /etc/systemd/system/lockstep.service.d %s/%s\n",
-			text.ShellWord(to), n.name, dropInFile)
 	}
-	return note, commands
+	return note
 }

@@ -113,8 +113,7 @@ func (p *plan) printStart(w io.Writer, nodes []node) {
 		}
 	}
 	if len(alone) > 0 {
-		note, commands := p.backupSteps(alone[0])
-		fmt.Fprintln(w, note+"\nCopy the package and the node's folder to each node:")
+		fmt.Fprintln(w, p.backupNote(alone[0])+"\nCopy the package and the node's folder to each node:")
 		for _, n := range alone {
 			host := n.host
 			if strings.Contains(host, ":") {
@@ -126,13 +125,11 @@ func (p *plan) printStart(w io.Writer, nodes []node) {
 Start each node, as shown for %s:
   ssh %s
   sudo apt install ./lockstep_*.deb
-  sudo install -b -g lockstep -m 640 %[1]s/* /etc/lockstep
-%[3]s  sudo systemctl enable --now lockstep
-`, alone[0].name, alone[0].host, commands)
+  sudo sh %[1]s/install.sh
+`, alone[0].name, alone[0].host)
 	}
 	if len(shared) > 0 {
-		note, _ := p.backupSteps(shared[0])
-		fmt.Fprintln(w, note+"\nStart each node on its machine, in a terminal of its own:")
+		fmt.Fprintln(w, p.backupNote(shared[0])+"\nStart each node on its machine, in a terminal of its own:")
 		for _, n := range shared {
 			fmt.Fprintf(w, "  lockstep server --config %s\n", text.ShellWord(p.path(n.name, configFile)))
 		}

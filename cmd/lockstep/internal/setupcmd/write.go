@@ -38,6 +38,9 @@ const draftPrefix = ".lockstep-setup-"
 //go:embed config.yaml.tmpl
 var configTemplate string
 
+//go:embed install.sh
+var installScript []byte
+
 // write writes the missing folders. The operator's comes first, so no node's folder is ever without its CA.
 func (p *plan) write() (*result, error) {
 	if err := platform.MakeDirs(p.dir); err != nil {
@@ -85,6 +88,11 @@ func (p *plan) write() (*result, error) {
 		}
 		if err := p.writeDropIn(f.Path); err != nil {
 			return nil, err
+		}
+		if script := filepath.Join(f.Path, "install.sh"); !n.sharesMachine(p.all) && !exists(script) {
+			if err := outfile.Replace(script, installScript, 0o644); err != nil {
+				return nil, err
+			}
 		}
 		r.Nodes = append(r.Nodes, f)
 	}

@@ -1,0 +1,18 @@
+#!/bin/sh
+# Installs the files in this folder and starts the node. Run it as root, after you install the package.
+set -eu
+cd "$(dirname "$0")"
+for file in *; do
+  case $file in
+  install.sh) ;;
+  backup.conf)
+    install -Dm644 -t /etc/systemd/system/lockstep.service.d backup.conf
+    dir=$(sed -n 's/%%/%/g; s/^ReadWritePaths="-\(.*\)"$/\1/p' backup.conf)
+    # An NFS server may deny root access.
+    install -d -o lockstep -m 700 "$dir" ||
+      echo "Warning: backups will fail unless the user lockstep can write to $dir." >&2
+    ;;
+  *) install -b -g lockstep -m 640 "./$file" /etc/lockstep/ ;;
+  esac
+done
+systemctl enable --now lockstep
