@@ -148,6 +148,8 @@ var Advice = map[string]string{
 
 	"backup_held": "unless this is a rehearsal, review the keys that are pending deletion, then run " +
 		"'lockstep operator snapshot release'. Add --hold-deletions if you still have nodes or backups to merge",
+	"schedule_held": "review the keys that are pending deletion, and cancel each deletion that you no longer want: " +
+		"'lockstep key cancel-deletion KEY'. Then run the command above",
 	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",
 	"not_restored": "the backup destination (backup.to) already has backups. To restore their keys: 'lockstep " +
 		"operator snapshot restore FILE --unseal'. A new cluster needs its own backup.to",
@@ -171,7 +173,6 @@ var Advice = map[string]string{
 	"no_lease":      "restore the missing nodes or the network: the node cannot reach a leader that has a quorum",
 	"no_quorum":     "restore nodes or the network until a majority is up; an election takes about a second",
 	"digest_split":  "keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'",
-	"disk":          "if the data disk is full, free up space; after any other disk error, restart the node",
 	"clock":         "repair the machine's time synchronization",
 	"audit_blocked": "free up space on the audit disk or repair it; the node resumes automatically",
 	"stopping":      "no action is needed if the node is being restarted",
@@ -185,6 +186,9 @@ var Advice = map[string]string{
 
 	"kmip_client": renewKMIPClient,
 	kmipNotice:    renewKMIPClient,
+
+	"disk": "if the data disk is full, free up space. If the node does not recover within a minute, as after a " +
+		"failed sync or another disk error, check the disk, then restart and unseal the node",
 
 	"not_joined": "an empty node joins the existing cluster automatically, usually within 15 seconds. Then run " +
 		"'lockstep operator unseal --cluster'. If it does not join, its log gives the reason",

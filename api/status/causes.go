@@ -56,8 +56,8 @@ var causes = []cause{
 	{topic: BackupAhead},
 	{topic: ""},
 	// A release resumes deletions, so every other problem comes first.
-	{"told:schedule_held", []string{"backup_held"}, nil},
-	{topic: "backup_held"},
+	{"backup_held", []string{"told:schedule_held"}, nil},
+	{topic: "told:schedule_held"},
 	{topic: connectionsFull},
 	{topic: "audit_missed"},
 	{topic: "audit_lost"},
@@ -89,15 +89,41 @@ func (r *Report) Causes(findings []kms.Finding) (all []kms.Finding) {
 		rest = slices.DeleteFunc(rest, func(f kms.Finding) bool {
 			topic := r.topic(f)
 			if topic == r.topic(first) && f.Advice == first.Advice || slices.Contains(c.details, topic) {
-				texts = append(texts, f.Text)
+				texts = append(texts, plainText(f))
 				return true
 			}
 			return slices.Contains(c.symptoms, topic)
 		})
 		first.Text = joinTexts(texts)
+		if c.topic == "told:schedule_held" {
+			first.Advice = Advice["schedule_held"]
+		}
 		all = append(all, first)
 	}
 	return all
+}
+
+// reasonTexts explains the reasons in a health response. The findings keep the codes, for scripts.
+var reasonTexts = map[string]string{
+	"audit_blocked":   "the audit log cannot be written",
+	"clock":           "the clock differs from the cluster's time",
+	"digest_split":    "the nodes' data has diverged",
+	"disk":            "the data disk is full, stalled or failing",
+	"no_lease":        "not serving requests, because no leader has renewed the lease",
+	"no_quorum":       "not accepting writes, because there is no quorum",
+	"not_initialized": "not initialized (no cluster data)",
+	"seal_config":     "the seal configuration cannot be read",
+	"sealed":          "sealed, and not serving requests",
+	"stopping":        "shutting down",
+}
+
+func plainText(f kms.Finding) string {
+	for _, separator := range []string{": ", " is "} {
+		if node, ok := strings.CutSuffix(f.Text, separator+f.Check); ok && reasonTexts[f.Check] != "" {
+			return node + ": " + reasonTexts[f.Check]
+		}
+	}
+	return f.Text
 }
 
 // notResponding matches the parts of a connection error that repeat the address.

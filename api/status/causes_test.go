@@ -107,3 +107,20 @@ func TestAFailoverHidesNoOtherCause(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestCausesArePlainEnglish(t *testing.T) {
+	for reason, want := range reasonTexts {
+		r := clusterOf("up "+reason+" "+reason, nil)
+		if got := r.Causes(r.Findings); got[0].Text != "b, c: "+want || !strings.HasSuffix(r.Findings[0].Text, reason) {
+			t.Errorf("%v from %v", got, r.Findings)
+		}
+	}
+	r := new(Report)
+	r.judgeWarnings(warnedOf(wire.WarningScheduleHeld))
+	for _, want := range []string{"schedule_held", "backup_held"} {
+		if got := r.Causes(r.Findings); len(got) != 1 || got[0].Advice != Advice[want] {
+			t.Errorf("%s: %v", want, got)
+		}
+		r.Warn("backup_held", "held")
+	}
+}

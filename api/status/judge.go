@@ -32,6 +32,7 @@ func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	r.MarkLeftBehind()
 	r.SkipNodes((*Reported).gap)
+	r.SkipNodes((*Reported).growthGap)
 	for _, n := range r.Nodes {
 		if n.Health != nil && !n.LeftBehind && !IsQuarantined(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -54,6 +55,25 @@ func (r *Report) judgeNotices(n *Reported, now time.Time) {
 	})
 }
 
+const diskGrowth = "disk growth"
+
+// growthGap says why a node that reports its disks cannot give notice of a full one.
+func (n *Reported) growthGap() (subject, reason string) {
+	_, hasDisks := n.Sample.Value("lockstep_disk_remaining_seconds")
+	switch left, ok := n.Sample.Value("lockstep_disk_sustained_remaining_seconds"); {
+	case hasDisks && !ok:
+		return diskGrowth, "this version gives only seven days' notice"
+	case math.IsNaN(left):
+		return diskGrowth, "the 30-day estimate needs six hours of uptime"
+	}
+	return "", ""
+}
+
+// GrowthGaps returns the entries of unchecked that are about disk growth.
+func GrowthGaps(unchecked []string) []string {
+	return slices.DeleteFunc(slices.Clone(unchecked), func(s string) bool { return !strings.Contains(s, diskGrowth) })
+}
+
 // JudgeCollected takes the findings about disks and certificates from the cluster status, for the nodes whose metrics
 // the caller could not read. They are all reminders, so that a script without a metrics token keeps its exit status.
 // Call it after Judge.
@@ -75,6 +95,9 @@ func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
 		}
 	}
 	r.SkipNodes((*Reported).gap)
+	if len(GrowthGaps(r.Unchecked)) == 0 {
+		r.Unchecked = append(r.Unchecked, GrowthGaps(a.Unchecked)...)
+	}
 	for _, f := range a.Findings {
 		if f.Check == "space" {
 			f.Check = diskNotice

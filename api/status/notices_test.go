@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -87,6 +88,16 @@ func TestAnAuditGapIsAReminderOnceTheSinkWorks(t *testing.T) {
 		if said := fmt.Sprint(got); !strings.Contains(said, "no other sink") ||
 			checks(slices.DeleteFunc(got, IsReminder)) != want {
 			t.Error(said)
+		}
+	}
+}
+
+func TestDiskGrowthWithoutAnEstimateIsNotChecked(t *testing.T) {
+	for want, left := range []float64{math.Inf(1), math.NaN()} {
+		s := gauges(t, map[string]float64{"disk_sustained_remaining_seconds": left})
+		r := Report{Nodes: []*Reported{{Node: Node{Health: warnedOf()}, Sample: s}}}
+		if r.Judge(time.Unix(1, 0)); len(GrowthGaps(r.Unchecked)) != want {
+			t.Errorf("%v: %v", left, r.Unchecked)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -51,12 +52,22 @@ func TestDoctorAndStatusGiveNoticeWithoutAToken(t *testing.T) {
 	n.forming = slices.Repeat([]sys.Health{{Name: "node-0", Initialized: true, CanServeCrypto: true, CanWrite: true,
 		Leader: true}}, 10)
 	n.answers = map[*kms.Operation]any{kms.OpGetClusterStatus: &kms.ClusterStatusAnswer{
-		Findings: []kms.Finding{{Check: "space", Text: "node-1: nearly full"}}}}
+		Unchecked: []string{"node-2: disk growth: too early"},
+		Findings:  []kms.Finding{{Check: "space", Text: "node-1: nearly full"}}}}
 	env := serve(t, n)
 	for _, command := range []string{"status", "doctor"} {
 		code, out, _ := lockstep(t, env, "", command)
-		if code != 0 || !strings.Contains(out, "! node-1: nearly full") || strings.Contains(out, "No problem") {
+		if code != 0 || !strings.Contains(out, "! node-1: nearly full") || strings.Contains(out, "No problem") ||
+			!strings.Contains(out, "not checked: node-2: disk growth") {
 			t.Errorf("%s: %d: %s", command, code, out)
 		}
+	}
+}
+
+func TestDoctorAdvisesAMergeBeforeARelease(t *testing.T) {
+	d := statuscmd.Diagnosis{Findings: []kms.Finding{{Check: "backup_held"}},
+		Reminders: []kms.Finding{{Check: status.BackupAhead}}}
+	if got := d.Causes(); len(got) != 2 || got[0].Check != status.BackupAhead {
+		t.Error(got)
 	}
 }

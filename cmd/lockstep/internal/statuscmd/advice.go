@@ -37,10 +37,19 @@ type Diagnosis struct {
 	report *status.Report // nil for a stopped node
 }
 
-// Causes returns one finding for each cause, the most urgent first and the reminders last.
+// Causes returns one finding for each cause, the most urgent first and the reminders last. A backup that is ahead
+// ranks among the problems, because it must be merged before held deletions are released.
 func (d *Diagnosis) Causes() []kms.Finding {
 	r := cmp.Or(d.report, new(status.Report))
-	return append(r.Causes(d.Findings), r.Causes(d.Reminders)...)
+	urgent, later := slices.Clone(d.Findings), []kms.Finding{}
+	for _, f := range d.Reminders {
+		if f.Check == status.BackupAhead {
+			urgent = append(urgent, f)
+		} else {
+			later = append(later, f)
+		}
+	}
+	return append(r.Causes(urgent), r.Causes(later)...)
 }
 
 const maxOpenItemsNamed = 5

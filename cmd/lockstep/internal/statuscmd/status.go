@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -116,13 +117,18 @@ func (c *commands) addCollected(ctx context.Context, r *status.Report, members [
 	}
 }
 
+// missesLeader is false for an empty or quarantined node, which has no leader even in a healthy cluster.
+func missesLeader(h *wire.HealthAnswer) bool {
+	return h != nil && h.Initialized && !status.IsQuarantined(h) && h.Reason != "" && (h.LeaderName == "" || h.CutOff)
+}
+
 // collectReport queries every address for its health, seal status and metrics.
 func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
+	healthCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	nodes, err := queryAll(c.App, func(to *client.Client, addr string) *status.Reported {
-		n := &status.Reported{Node: queryNode(ctx, c.App, to, addr)}
-		if h := n.Health; c.impatient && h != nil && h.Reason != "" && (h.LeaderName == "" || h.CutOff) {
+		n := &status.Reported{Node: queryNode(healthCtx, c.App, to, addr)}
+		if c.impatient && missesLeader(n.Health) {
 			// A machine that is off does not refuse connections, so they would last until --timeout.
 			time.AfterFunc(siteHealthTimeout, func() { cancel(context.DeadlineExceeded) })
 		}
@@ -210,6 +216,9 @@ func printReport(w io.Writer, r *status.Report) {
 	}
 	if advice := r.MergeAdvice(); advice != "" {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(cli.Wrap("Lost changes: "+cli.Cell(advice), 80), "\n"))
+	}
+	for _, gap := range status.GrowthGaps(r.Unchecked) {
+		fmt.Fprintf(w, "\n? not checked: %s\n", gap)
 	}
 	if hidden {
 		fmt.Fprint(w, "\nLeases, audit log, keys and approvals come from the nodes' metrics, which need their "+
