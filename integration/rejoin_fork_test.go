@@ -1,8 +1,10 @@
 package integration
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
@@ -87,5 +89,30 @@ func TestRejoinAfterAVoterReturnedFromAnOldDisk(t *testing.T) {
 				w.says("lockstep operator open-item list"+at, nil, "has 1 open item", w.revoked)
 			}
 		})
+	}
+}
+
+func TestRejoinKeepsALaggingStateThatItCannotRead(t *testing.T) {
+	t.Parallel()
+	w := startTakenOver(t)
+	var next struct{ Shares []string }
+	at, lagging := " --addr "+w.b.APIAddr, w.a[0]
+	w.a[1].Start()
+	w.a[2].Start()
+	w.mustRefuse(rejoinA+" --yes --unseal"+at, w.c.Shares, "does not respond")
+	made := w.mustRun("lockstep operator rekey --shares 2 --threshold 2 -o json"+at, w.c.Shares)
+	check(t, json.Unmarshal([]byte(made), &next))
+	w.mustRun("lockstep operator rekey finish"+at, next.Shares)
+	lagging.Start()
+	w.says(rejoinA+" --yes"+at, next.Shares, "NOT MERGED", "saved state")
+	w.says(rejoinA+at, next.Shares, "NOT MERGED")
+	w.wantUnmerged(lagging)
+	w.says("lockstep operator open-item list"+at, nil, "saved state")
+
+	w.says(rejoinA+" --yes"+at, w.c.Shares)
+	w.wantUnmerged()
+	w.mustRefuse("lockstep secret get kv/leaked"+at, nil, "not_found")
+	if said := w.says("lockstep operator open-item list"+at, nil); strings.Contains(said, "saved state") {
+		t.Error("the item is still open")
 	}
 }

@@ -214,7 +214,7 @@ func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 }
 
 // Rejoin implements gate.Cluster.
-func (n *node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, approve gate.Approve) (
-	*ceremony.RejoinSiteAnswer, uint64, error) {
-	return n.ceremonies.Rejoin(ctx, q, merge, approve)
+func (n *node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, remind gate.Remind,
+	approve gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
+	return n.ceremonies.Rejoin(ctx, q, merge, remind, approve)
 }

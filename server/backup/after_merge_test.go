@@ -16,9 +16,8 @@ type afterMerges struct {
 	complete []bool
 }
 
-func (a *afterMerges) AfterMerge(_ context.Context, _ *fsm.View, complete bool) error {
+func (a *afterMerges) AfterMerge(_ context.Context, _ *fsm.View, complete bool) {
 	a.complete = append(a.complete, complete)
-	return nil
 }
 
 func TestOnlyACompleteMergeSettlesABackup(t *testing.T) {
@@ -37,7 +36,7 @@ func TestOnlyACompleteMergeSettlesABackup(t *testing.T) {
 func TestMarksNeitherStopNorSurviveARestore(t *testing.T) {
 	w := newWorld(t)
 	marked := func() bool { _, ok := w.State().Get(fsm.KindRestore, "backups"); return ok }
-	w.beforeSwitch = func() { w.must(w.keeper.AfterMerge(t.Context(), w.State(), true)) }
+	w.beforeSwitch = func() { w.keeper.AfterMerge(t.Context(), w.State(), true) }
 	if w.beforeSwitch(); !marked() {
 		t.Fatal("no marks were written")
 	}

@@ -211,8 +211,8 @@ type secondRejoin struct {
 	lost *world
 }
 
-func (s secondRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, merge gate.Merge, _ gate.Approve) (
-	*ceremony.RejoinSiteAnswer, uint64, error) {
+func (s secondRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, merge gate.Merge, _ gate.Remind,
+	_ gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
 	_, err := merge(s.lost.node.Catalog.View(), &ceremony.MergeSnapshotRequest{Yes: true}, true, gate.Siblings{})
 	return &ceremony.RejoinSiteAnswer{}, 0, err
 }

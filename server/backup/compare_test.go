@@ -148,10 +148,10 @@ func TestAheadUntilMerged(t *testing.T) {
 			c.days(6, n)
 			c.ahead(n, file)
 			other := c.node("b", false, "").Keeper
-			c.must(other.AfterMerge(c.Context(), lost, false))
+			other.AfterMerge(c.Context(), lost, false)
 			c.days(1, n)
 			c.ahead(n, file)
-			c.must(other.AfterMerge(c.Context(), lost, true))
+			other.AfterMerge(c.Context(), lost, true)
 			c.ahead(n, "")
 			c.after(relistInterval, n)
 			c.after(time.Hour)
@@ -197,9 +197,9 @@ func TestAheadOfTwoLostHistories(t *testing.T) {
 		n := c.node("a", true, "")
 		c.days(1, n)
 		c.ahead(n, second)
-		c.must(n.Keeper.AfterMerge(c.Context(), secondState, true))
+		n.Keeper.AfterMerge(c.Context(), secondState, true)
 		c.ahead(n, first)
-		c.must(n.Keeper.AfterMerge(c.Context(), firstState, true))
+		n.Keeper.AfterMerge(c.Context(), firstState, true)
 		c.ahead(n, "")
 	})
 }
@@ -234,7 +234,7 @@ func TestExtraBackups(t *testing.T) {
 		c.put(fsm.KindSealConfig, seal.RecordID, old.Body)
 		for i := range 3 { // Each time, another leader takes over before the backup.
 			c.write(1)
-			c.must(n.Keeper.AfterMerge(c.Context(), c.state.View(), false))
+			n.Keeper.AfterMerge(c.Context(), c.state.View(), false)
 			n = c.node("b", true, "")
 			n.Retain = time.Hour
 			c.after(2*time.Hour, n)
@@ -293,7 +293,7 @@ func TestMergeSurvivesAFailedMark(t *testing.T) {
 			n.Keeper.Propose = func(context.Context, *fsm.Txn) (fsm.Outcome, error) {
 				return fsm.Outcome{}, errors.New("no leader")
 			}
-			c.must(n.Keeper.AfterMerge(c.Context(), lost, true))
+			n.Keeper.AfterMerge(c.Context(), lost, true)
 			n.Keeper.Propose = c.propose
 			c.after(checkInterval, n)
 			c.ahead(n, "")
@@ -312,7 +312,7 @@ func TestLostMergeCausesNoBackups(t *testing.T) {
 	onSite(t, 5, func(c *site) {
 		image, n := c.state.View(), c.node("a", true, "")
 		c.write(9)
-		c.must(n.Keeper.AfterMerge(c.Context(), image, false))
+		n.Keeper.AfterMerge(c.Context(), image, false)
 		c.boot(image)
 		n = c.node("a", true, n.Keeper.MarksFile)
 		c.after(0, n)

@@ -180,7 +180,7 @@ func (k *Keeper) replicate(ctx context.Context, add marks) (err error) {
 
 // AfterMerge implements gate.Cluster. The merge is already committed, so a failure is only logged. At worst, its
 // source stays marked as ahead.
-func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) error {
+func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) {
 	v := k.FSM.View()
 	add := marks{LastMerge: []span{{Epoch: v.Epoch(), Index: v.Index()}}}
 	if complete {
@@ -189,7 +189,7 @@ func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) 
 	var err error
 	if level.Taken(v, level.BackupMarks) {
 		if err = k.replicate(ctx, add); err == nil {
-			return nil
+			return
 		}
 	} else if complete {
 		_, err = k.Propose(ctx,
@@ -200,7 +200,6 @@ func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) 
 	if err = errors.Join(err, unsaved); err != nil {
 		k.Logger.WarnContext(ctx, "the merge could not be recorded in the backup marks", "error", err)
 	}
-	return nil
 }
 
 // mergeNotice returns the id of the empty transaction that announces a complete merge while marks cannot be

@@ -19,8 +19,8 @@ type forkedRejoin struct {
 	covered       bool
 }
 
-func (f forkedRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, merge gate.Merge, _ gate.Approve) (
-	*ceremony.RejoinSiteAnswer, uint64, error) {
+func (f forkedRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, merge gate.Merge, _ gate.Remind,
+	_ gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
 	one, err := merge(f.first, &ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: true}, true,
 		gate.Siblings{Behind: []*catalog.View{f.second}})
 	if err != nil {
@@ -110,5 +110,56 @@ func TestSiblingKeys(t *testing.T) {
 				t.Errorf("revoked access can be accepted: %+v", item)
 			}
 		}
+	}
+}
+
+func TestAliasThatASiblingDeletedStaysDeleted(t *testing.T) {
+	w := newWorld(t)
+	first := w.leaveBehind()
+	keys := []string{w.key, first.node.CreateKey(first.Root)}
+	for _, key := range keys {
+		first.do(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/of-" + key, TargetKeyID: key})
+	}
+	second := worldOf(t, first.Fork(t))
+	second.Advance(time.Second)
+	for _, key := range keys {
+		second.do(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/of-" + key})
+	}
+	w.rejoinBoth(first, second, true)
+	for i, key := range keys {
+		if _, err := w.asRoot()(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/of-" + key}); err == nil {
+			t.Errorf("alias %d is back", i)
+		}
+	}
+}
+
+func TestLaggingSiblingKeepsNoOutdatedItemOpen(t *testing.T) {
+	w := newWorld(t)
+	first := w.leaveBehind()
+	first.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "ann"})
+	lagging := worldOf(t, first.Fork(t))
+	w.mergeRepeating(lagging.save())
+	first.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "ann"})
+	for range 9 { // The tombstone expires.
+		first.Advance(day)
+		first.rotate(w.key)
+	}
+	w.rejoinBoth(first, lagging, true)
+	for _, item := range w.listItems() {
+		if item.Acceptable {
+			t.Errorf("revoked access can be accepted: %+v", item)
+		}
+	}
+}
+
+func TestCoveredStateBringsNoRootAccessKeyWithoutOpenItems(t *testing.T) {
+	w := worldAt(t, 4)
+	first := w.leaveBehind()
+	second := worldOf(t, first.Fork(t))
+	root := second.node.CreateAccount(st.BobID)
+	key := second.node.CreateKey(root)
+	w.rejoinBoth(first, second, true)
+	if succeeds(w.node.Do(root, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})) {
+		t.Error("the root access key works")
 	}
 }

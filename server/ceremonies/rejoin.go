@@ -14,8 +14,8 @@ import (
 
 // Rejoin brings back a site that was left behind. Collected shares stay until the site is wholly back, so that the
 // command can be repeated. They also allow a dry run.
-func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, approve gate.Approve) (
-	*ceremony.RejoinSiteAnswer, uint64, error) {
+func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, remind gate.Remind,
+	approve gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
 	shares, spend, err := n.redeemTicket(ctx, q.KeyShares, ceremony.RejoinTerms(q.Site, q.GiveUp, q.DryRun))
 	if q.DryRun && kms.CodeOf(err) == kms.CodeConflict {
 		shares, _, err = n.redeemTicket(ctx, q.KeyShares, ceremony.RejoinTerms(q.Site, q.GiveUp, false))
@@ -26,7 +26,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 	}
 	redeemed := *q
 	redeemed.KeyShares = shares
-	a, err := n.Rejoins.Rejoin(ctx, &redeemed, merge, approve)
+	a, err := n.Rejoins.Rejoin(ctx, &redeemed, merge, remind, approve)
 	if err != nil {
 		return nil, 0, kmserr.From(err)
 	}

@@ -25,6 +25,7 @@ type outcome struct {
 	// stays is true if the state's revocations are not here. Its node then stays out, where status keeps showing it.
 	stays   bool
 	problem string // why the state is not settled, or ""
+	spare   bool   // see isSpare
 }
 
 // mergeStates merges the states, the furthest first, and returns an outcome for each. Whatever can be read is merged,
@@ -45,6 +46,7 @@ func (r *run) mergeViews(ctx context.Context, a *ceremony.RejoinSiteAnswer, comm
 		s := r.states[i]
 		o := outcome{record: s.record.MergedInto(v, s.reach())}
 		beside, awaited := r.siblings(v, s, all)
+		spare := isSpare(v, s, all)
 		switch {
 		case !s.isOpen():
 			all = append(all, outcome{record: s.record})
@@ -53,15 +55,15 @@ func (r *run) mergeViews(ctx context.Context, a *ceremony.RejoinSiteAnswer, comm
 			o = outcome{stays: true, problem: s.whyUnread()}
 		case len(s.offer.SealConfig) == 0 || isComplete(v, s.record) && s.record.Merged == s.reach():
 		case s.view == nil && s.unread == nil:
-			o = outcome{record: s.record.Unsettled(), stays: !beside.Covered || awaited != nil,
+			o = outcome{record: s.unmerged(), stays: !spare,
 				problem: "needs its own set of key shares, because one site was rekeyed: run this again with those " +
 					"shares. Only if they are permanently lost, add --give-up " + s.node}
-		case s.view == nil && !beside.Covered:
+		case s.view == nil && !spare && !beside.Covered:
 			return nil, s.unread
 		case s.view == nil:
-			o = outcome{record: s.record.Unsettled(), problem: "is not merged. " + kms.AsError(s.unread).Message}
+			o = outcome{record: s.unmerged(), problem: "is not merged. " + kms.AsError(s.unread).Message}
 		case awaited != nil && awaited.view == nil && !r.givesUp(s):
-			o = outcome{record: s.record.Unsettled(), stays: !beside.Covered,
+			o = outcome{record: s.unmerged(), stays: !spare && !beside.Covered,
 				problem: "is not merged before node " + awaited.node + " is. Then run this again"}
 		default:
 			var err error
@@ -85,9 +87,18 @@ func (r *run) mergeViews(ctx context.Context, a *ceremony.RejoinSiteAnswer, comm
 			}
 			o.record.Compared = recording && !o.record.GivenUp
 		}
+		o.spare = spare
 		all = append(all, o)
 	}
 	return all, nil
+}
+
+// unmerged returns the entry of a state that this run cannot merge. It remembers an earlier partial merge.
+func (s *state) unmerged() membership.Former {
+	if s.record.Settled == 0 {
+		return s.record
+	}
+	return s.record.Unsettled()
 }
 
 func isMergedWhole(f membership.Former) bool { return f.Settled != 0 && !f.GivenUp }
@@ -98,11 +109,14 @@ func isComplete(v *fsm.View, f membership.Former) bool {
 }
 
 // covering returns the entries, of any site, for which an earlier rejoin has merged at least as much as s has.
+// An incomplete one counts even if s has a longer tail, because it may not be at hand to show what it has revoked.
 func covering(v *fsm.View, s *state) (all []membership.Former) {
 	for _, record := range membership.All(v) {
 		all = append(all, record.FormerStates(v)...)
 	}
-	return slices.DeleteFunc(all, func(f membership.Former) bool { return !f.Merged.Covers(s.reach()) })
+	return slices.DeleteFunc(all, func(f membership.Former) bool {
+		return !s.follows(f) || isMergedWhole(f) && !f.Merged.Covers(s.reach())
+	})
 }
 
 // proveShares returns an error unless the shares open the cluster or one of the former states.

@@ -63,8 +63,8 @@ type Node struct {
 }
 
 // Rejoin carries out the request. Unless the request agrees to everything, it first makes a dry run.
-func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, approve gate.Approve) (
-	*ceremony.RejoinSiteAnswer, error) {
+func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, remind gate.Remind,
+	approve gate.Approve) (*ceremony.RejoinSiteAnswer, error) {
 	states, err := n.survey(ctx, q.Site)
 	if err != nil {
 		return nil, err
@@ -75,7 +75,8 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 				"or recovery.", name, sitename.At(q.Site))
 		}
 	}
-	r := &run{Node: n, request: q, merge: merge, approve: approve, states: states, files: map[string]*archive.File{}}
+	r := &run{Node: n, request: q, merge: merge, remind: remind, approve: approve, states: states,
+		files: map[string]*archive.File{}}
 	for _, s := range states {
 		s.uncompared = isMergedWhole(s.record) && !s.record.Compared && (s.offer != nil || r.givesUp(s)) &&
 			level.Taken(n.FSM.View(), level.OpenItems)
@@ -107,6 +108,7 @@ type run struct {
 	*Node
 	request *ceremony.RejoinSiteRequest
 	merge   gate.Merge
+	remind  gate.Remind
 	states  []*state
 	files   map[string]*archive.File // the states that were fetched, by node id
 
@@ -162,11 +164,12 @@ func (r *run) pass(ctx context.Context, commit bool) (*ceremony.RejoinSiteAnswer
 		}
 	}
 	var joining []*state
-	changes := len(a.Merges) > 0
+	changes := slices.ContainsFunc(a.Merges, func(m ceremony.MergeSnapshotAnswer) bool { return m.List != "" })
 	for i, s := range r.states {
 		o := outcomes[i]
-		if o.problem != "" {
+		if o.problem != "" && !o.spare {
 			leave(a, s.node, o.problem)
+			changes = changes || len(a.Merges) > 0
 		}
 		if o.stays {
 			continue
@@ -185,13 +188,15 @@ func (r *run) pass(ctx context.Context, commit bool) (*ceremony.RejoinSiteAnswer
 		changes = true
 		if commit {
 			if err := r.store(ctx, s, o.record); err != nil {
-				return nil, kms.Errorf(kms.CodeOutcomeUnknown,
-					"The rejoin did not finish (%v). Changes that were already merged are kept; run it again.", err)
+				return nil, errUnfinished(err)
 			}
 		}
 	}
 	if err := r.recall(ctx, a); err != nil {
 		return nil, err
+	}
+	if err := r.reportSpares(ctx, a, outcomes, commit); err != nil {
+		return nil, errUnfinished(err)
 	}
 	if commit {
 		joining = r.join(ctx, a, joining)
@@ -205,6 +210,11 @@ func (r *run) pass(ctx context.Context, commit bool) (*ceremony.RejoinSiteAnswer
 		a.List = identify(a)
 	}
 	return a, nil
+}
+
+func errUnfinished(err error) error {
+	return kms.Errorf(kms.CodeOutcomeUnknown,
+		"The rejoin did not finish (%v). Changes that were already merged are kept; run it again.", err)
 }
 
 func leave(a *ceremony.RejoinSiteAnswer, node, problem string) {

@@ -51,14 +51,16 @@ func (r *run) withViews(ctx context.Context, states []*state, use func()) {
 	_ = next(nil) // It returns no error.
 }
 
+// follows reports whether what was merged of f is from the epoch of s, and at least as far in Raft's order.
+func (s *state) follows(f membership.Former) bool {
+	return f.Merged.Epoch == s.reach().Epoch && f.Merged.Compare(s.reach()) >= 0
+}
+
 // siblings relates s to the other states of its epoch, given the outcomes of the states before it. awaited is the first
 // of those that is not merged whole, or nil.
 func (r *run) siblings(v *fsm.View, s *state, before []outcome) (beside gate.Siblings, awaited *state) {
-	beside.Node = s.node
 	var ahead, read []membership.Reach
-	precedes := func(f membership.Former) bool {
-		return isComplete(v, f) && f.Merged.Epoch == s.reach().Epoch && f.Merged.Compare(s.reach()) >= 0
-	}
+	precedes := func(f membership.Former) bool { return isComplete(v, f) && s.follows(f) }
 	for _, f := range membership.MergedStates(v) {
 		if precedes(f) {
 			ahead = append(ahead, f.Merged)

@@ -101,7 +101,7 @@ func (d *difference) mayProtect(onlyThere bool) bool {
 // protect takes over a change that destroys less, even in a conflict.
 func protect(d *difference) {
 	switch {
-	case !d.mayProtect(d.onlyThere()):
+	case !d.mayProtect(d.onlyThere()), d.field == nil && d.isDeletedBeside(d.ref):
 	case d.field == nil:
 		d.ours = d.theirs
 		d.p.noteAdded(d.what, d.name, "is added%s", d.summary())

@@ -240,6 +240,11 @@ func (m *merger) storeItems(r *gate.Request, p *plan) error {
 // that history may since have deleted the access key that the item offers.
 func (m *merger) isOutdated(ref fsm.Ref, item *kms.OpenItem) bool {
 	_, found := m.found.Load(ref)
-	return !found && item.Record != nil && item.Index < m.backup.Index() && m.itemRef(item) == ref &&
-		len(m.beside.Ahead) == 0 && !m.mayBeUndoneBeside(refOf(*item.Record))
+	if found || item.Record == nil || item.Index >= m.backup.Index() || m.itemRef(item) != ref {
+		return false
+	}
+	// The item may be from a fork. But once a tombstone is dropped, even a lagging sibling seems to have a later write.
+	record := refOf(*item.Record)
+	forgotten := !m.backup.Has(record) && m.parting.mayHaveForgotten(record.Kind)
+	return len(m.beside.Ahead) == 0 && (forgotten || !m.mayBeUndoneBeside(record))
 }

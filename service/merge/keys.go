@@ -262,6 +262,9 @@ func (m *merger) restoreAliases(r *gate.Request, p *plan, k *kms.Key, raw [16]by
 			p.noteAliasClash(a.Name, k)
 		case (m.rejoining || m.isSecondary()) && m.parting.changedHere(ref):
 			p.noteSkipped("alias", a.Name, "was deleted here, so it is not recreated for key %s", k.ID)
+		case m.isDeletedBeside(ref):
+			p.noteSkipped("alias", a.Name, "may have been deleted on another returning node, so it is not recreated "+
+				"for key %s", k.ID)
 		case len(p.Writes) >= maxAliases:
 			p.noteSkipped("alias", a.Name, "is skipped because key %s has too many aliases to merge: "+
 				"create it again", k.ID)

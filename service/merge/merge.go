@@ -17,7 +17,6 @@ import (
 	"hash"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -84,9 +83,8 @@ type merger struct {
 	parting   *parting
 	found     sync.Map // the references of this merge's open items
 
-	dryRun   bool // if so, the states that are ahead may not be merged yet either
-	beside   gate.Siblings
-	stranded atomic.Bool // a step has left something whose last copy the backup may have
+	dryRun bool // if so, the states that are ahead may not be merged yet either
+	beside gate.Siblings
 
 	conditionsOnce       sync.Once
 	conditions, refusing string // see conditionTexts
@@ -199,9 +197,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 		return nil, errUnfinished(err)
 	}
 	complete := m.selected.selectsAll() && !done.Incomplete && done.Unreadable == 0
-	if err := m.request.Cluster.AfterMerge(ctx, m.backup.State(), complete); err != nil {
-		return nil, errUnfinished(err)
-	}
+	m.request.Cluster.AfterMerge(ctx, m.backup.State(), complete)
 	done.Merged = true
 	return done.response(), nil
 }
@@ -213,7 +209,7 @@ func (m *merger) closeOutdated(ctx context.Context) error {
 	}
 	defer r.Release()
 	return closeWhere(ctx, r, func(r *gate.Request, ref fsm.Ref, item *kms.OpenItem) bool {
-		return m.rejoining && m.isOutdated(ref, item) || m.endsDoubt(ref, item) || isResolved(r, ref, item)
+		return m.rejoining && m.isOutdated(ref, item) || isResolved(r, ref, item)
 	})
 }
 
@@ -259,7 +255,6 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	stages := [][]step{accountStage: m.accountSteps(accounts), keyStage: keys, mountStage: m.mountSteps(r.View),
 		secretStage: append(m.secretSteps(r.View), objects...), callerStage: nil}
 	m.addComparisons(stages)
-	stages[callerStage] = append(stages[callerStage], m.planDoubt)
 	return stages, nil
 }
 
@@ -278,7 +273,6 @@ func (m *merger) plan(r *gate.Request, s step) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.stranded.CompareAndSwap(false, p.stranded)
 	return p, m.storeItems(r, p)
 }
 

@@ -177,8 +177,10 @@ func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 	p.noteAdded("account", account, "is restored with its root user, but without users, roles and policies")
 	forEachRecord(m.backup, fsm.KindCredential, nil, func(c *kms.Credential) {
 		secret.Wipe(c.Secret)
-		if c.Account == account && c.Identity == account && !c.Disabled && !m.recording {
-			refs = append(refs, ids.Credential(c.AccessKeyID))
+		ref := ids.Credential(c.AccessKeyID)
+		if c.Account == account && c.Identity == account && !c.Disabled && !m.recording &&
+			!m.beside.Covered && !m.mayBeUndoneBeside(ref) {
+			refs = append(refs, ref)
 			p.noteAdded("access key", c.AccessKeyID, "of the root user of %s works again", account)
 		}
 	})

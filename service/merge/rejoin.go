@@ -2,9 +2,13 @@ package merge
 
 import (
 	"context"
+	"encoding/hex"
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -17,11 +21,43 @@ func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequ
 			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations, recording: record, beside: beside,
 				dryRun: how.DryRun}
 			return m.run(ctx, how)
-		}, r.UseApproval)
+		}, remindFor(r), r.UseApproval)
 	if err != nil {
 		return nil, 0, err
 	}
 	return answer, index, nil
+}
+
+// remindFor returns a gate.Remind that acts for the caller. A dismissed item stays closed.
+func remindFor(caller *gate.Request) gate.Remind {
+	return func(ctx context.Context, id, node, how string) (open []ceremony.OpenItem, _ error) {
+		r, err := caller.BackgroundForCaller(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer r.Release()
+		sum := r.View.IDs().Hash("open item", "saved state", id)
+		ref := fsm.Ref{Kind: fsm.KindOpenItem, ID: fsm.ID(hex.EncodeToString(sum[:8]))}
+		if how == "" {
+			if r.View.Has(ref) {
+				_, _, err = closeItem(ctx, r, ref.ID, eventResolveItem, nil)
+			}
+			return nil, err
+		}
+		item := &kms.OpenItem{Schema: 1, What: "saved state", Name: "of node " + node, How: how, Created: r.LogNow()}
+		_, err = r.Commit(ctx, func() (*gate.Change, error) {
+			if open = nil; !r.View.Taken(level.OpenItems) || isDeleted(r.View, ref) {
+				return nil, nil
+			}
+			if open = append(open, entryOf(ref.ID, item)); r.View.Has(ref) {
+				return nil, nil
+			}
+			c := &gate.Change{Event: eventCompared, BeyondLimit: true, MergedWithShares: true,
+				Audit: []*audit.Record{itemEvent(r, eventRecordItem, ref, item)}}
+			return c, c.Put(r, ref, item)
+		})
+		return open, err
+	}
 }
 
 func auditRejoin(_ *gate.Request, a *ceremony.RejoinSiteAnswer) []audit.Pair {

@@ -7,7 +7,6 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // A rejoin merges every state of an epoch, because their logs may have forked. The cluster has no tombstones of what
@@ -49,6 +48,11 @@ func (m *merger) mayHaveUndone(v *catalog.View, ref fsm.Ref) bool {
 
 func (m *merger) mayBeUndoneBeside(ref fsm.Ref) bool {
 	return m.beside.Unread || m.anySibling(func(v *catalog.View) bool { return m.mayHaveUndone(v, ref) })
+}
+
+// isDeletedBeside reports whether a sibling has since deleted a record.
+func (m *merger) isDeletedBeside(ref fsm.Ref) bool {
+	return m.anySibling(func(v *catalog.View) bool { return !v.Has(ref) && m.mayHaveUndone(v, ref) })
 }
 
 // isAhead reports whether a sibling that takes precedence has deleted a record, or has all of its content.
@@ -129,23 +133,4 @@ func (s *secretMerge) mayBeDestroyedBeside() bool {
 				(s.ours == nil || s.here(s.ours, own) == nil)
 		})
 	})
-}
-
-func (m *merger) savedState() subject {
-	return subject{what: "saved state", name: "of node " + m.beside.Node}
-}
-
-// endsDoubt reports whether an item is from planDoubt, and this merge has left nothing in that state.
-func (m *merger) endsDoubt(ref fsm.Ref, item *kms.OpenItem) bool {
-	return subject{what: item.What, name: item.Name} == m.savedState() && m.itemRef(item) == ref && !m.stranded.Load()
-}
-
-// planDoubt opens an item for a secondary state that must be kept.
-func (m *merger) planDoubt(*gate.Request) (*plan, error) {
-	p := &plan{Change: gate.Change{Event: eventCompared}}
-	if m.isSecondary() && m.stranded.Load() {
-		p.remind(m.savedState(), "is kept, because it may have the only copy of a key or secret. "+
-			"Start all returning nodes and repeat the rejoin, which lists the details")
-	}
-	return p, nil
 }

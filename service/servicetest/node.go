@@ -190,7 +190,7 @@ func (m fakeCluster) OpenPrevious(context.Context, string) (*ceremony.SnapshotAn
 }
 
 // AfterMerge implements gate.Cluster.
-func (fakeCluster) AfterMerge(context.Context, *fsm.View, bool) error { return nil }
+func (fakeCluster) AfterMerge(context.Context, *fsm.View, bool) {}
 
 // NoteMerged implements gate.Cluster.
 func (fakeCluster) NoteMerged(context.Context, []byte) error { return nil }
@@ -205,8 +205,8 @@ func (m fakeCluster) MergedUpTo(uint64) uint64 { return m.currentFaults().Merged
 func (m fakeCluster) LeftBehindUntil(*fsm.View) int64 { return m.currentFaults().LeftBehindUntil }
 
 // Rejoin implements gate.Cluster, for a site that has nothing to merge.
-func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge, _ gate.Approve) (
-	*ceremony.RejoinSiteAnswer, uint64, error) {
+func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge, _ gate.Remind,
+	_ gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
 	index, err := m.AllowMember(ctx, "")
 	return &ceremony.RejoinSiteAnswer{Site: q.Site, Done: true, Merges: []ceremony.MergeSnapshotAnswer{},
 		Joined: []string{"a1"}, Unfinished: []ceremony.Difference{}}, index, err

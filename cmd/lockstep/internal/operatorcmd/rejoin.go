@@ -41,7 +41,7 @@ open items: see 'lockstep operator open-item --help'. Open items do not change t
 
 The command reads the threshold number of key shares and lists the changes. Use the shares
 that were valid on the returning nodes. You can safely interrupt the command and run it again. The exit status is 1 if
-any node has not yet joined or still has unmerged data.
+any node has not yet joined or still has unmerged data. Unmerged data of a node with an older log is only an open item.
 
 Each returning node keeps a copy of its data from before the rejoin (its "former state"). The copy is deleted 30 days
 after you merge it, or 30 days after you abandon it with --give-up. Keys that exist only in an abandoned copy are
@@ -139,7 +139,9 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		added, joined, givenUp = "ADDED", "MEMBERS AGAIN", "GIVEN UP"
 	}
 	for _, m := range answer.Merges {
-		fmt.Fprintf(w, "The state left behind%s is from %s.\n", sitename.At(answer.Site), m.At.Format(time.RFC3339))
+		if !m.At.IsZero() { // Otherwise no state could be read.
+			fmt.Fprintf(w, "The state left behind%s is from %s.\n", sitename.At(answer.Site), m.At.Format(time.RFC3339))
+		}
 		if len(m.Added)+len(m.Repeated) == 0 {
 			fmt.Fprint(w, "Nothing is added or revoked in this run. To list revocations from earlier runs:\n  "+
 				"lockstep audit search --event RepeatRevocation -o json\n")
