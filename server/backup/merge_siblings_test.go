@@ -140,10 +140,9 @@ func TestLaggingSiblingKeepsNoOutdatedItemOpen(t *testing.T) {
 	lagging := worldOf(t, first.Fork(t))
 	w.mergeRepeating(lagging.save())
 	first.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "ann"})
-	for range 9 { // The tombstone expires.
-		first.Advance(day)
-		first.rotate(w.key)
-	}
+	first.Advance(9 * day)
+	first.DropTombstones()
+	first.rotate(w.key)
 	w.rejoinBoth(first, lagging, true)
 	for _, item := range w.listItems() {
 		if item.Acceptable {
