@@ -195,8 +195,8 @@ func (w *wayBack) finish() error {
 		q := ceremony.RejoinSiteRequest{Site: n.site, Yes: true}
 		if err := w.retryUntilOK("rejoining", func(ctx context.Context) error {
 			a, err := w.ask(ctx, w.withCorrectShares, q)
-			if err == nil && (!a.Done || len(a.Unfinished) > 0) {
-				return errors.Join(fmt.Errorf("unfinished: %v", a.Unfinished), w.keepUnmerged(ctx, a, &q))
+			if err == nil && (!a.Done || len(unsettled(a)) > 0) {
+				return errors.Join(fmt.Errorf("unfinished: %v", unsettled(a)), w.keepUnmerged(ctx, a, &q))
 			}
 			return err
 		}); err != nil {
@@ -210,12 +210,25 @@ func (w *wayBack) finish() error {
 	return nil
 }
 
+// unsettled lists the unfinished nodes, and those whose states are kept without failing the rejoin.
+func unsettled(a *ceremony.RejoinSiteAnswer) []ceremony.Difference {
+	all := slices.Clone(a.Unfinished)
+	for _, m := range a.Merges {
+		for _, d := range m.Left {
+			if d.What == "node" {
+				all = append(all, d)
+			}
+		}
+	}
+	return all
+}
+
 var mergeByName = regexp.MustCompile(`snapshot merge (\S+)', and run this again; --give-up`)
 
 // keepUnmerged follows the advice for a state with objects that come back only by name. It fetches the state for the
 // salvage, and gives it up in the next request.
 func (w *wayBack) keepUnmerged(ctx context.Context, a *ceremony.RejoinSiteAnswer, q *ceremony.RejoinSiteRequest) error {
-	for _, d := range a.Unfinished {
+	for _, d := range unsettled(a) {
 		if strings.Contains(d.How, "has no readable state") && slices.Contains(w.abandoned.retired, d.Name) {
 			q.GiveUp = append(q.GiveUp, d.Name) // The salvage has its directory from an earlier failover.
 		}
@@ -228,7 +241,7 @@ func (w *wayBack) keepUnmerged(ctx context.Context, a *ceremony.RejoinSiteAnswer
 			return err
 		}
 		w.abandoned.sources = append(w.abandoned.sources, &mergeSource{content: content.Bytes(), former: true})
-		for _, other := range a.Unfinished {
+		for _, other := range unsettled(a) {
 			if other == d || strings.Contains(other.How, "beyond those in the log of "+d.Name) {
 				q.GiveUp = append(q.GiveUp, other.Name)
 			}
