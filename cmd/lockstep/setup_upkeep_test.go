@@ -69,3 +69,10 @@ func TestSetupAddsBackupsToExistingFolders(t *testing.T) {
 	edit("/c")
 	refuses("--backup-to /c", "for another destination")
 }
+
+func TestSetupWarnsOfADirectoryThatTheUnitHides(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if said := setUp(t, 0, "a=a --backup-to /home/kms"); !strings.Contains(said, "cannot keep files") {
+		t.Error(said)
+	}
+}

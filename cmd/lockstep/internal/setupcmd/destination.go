@@ -18,14 +18,21 @@ import (
 const dropInFile = "backup.conf"
 
 var (
+	// notLocal matches what is not meant as a relative path: standard output, ~/DIR and HOST:/DIR.
+	notLocal = regexp.MustCompile(`^(-$|~|[^/]{2,}:)`)
 	// hiddenDir matches what lockstep.service hides from the node, or a restart empties.
 	hiddenDir = regexp.MustCompile(`^/(home|root|tmp|var/tmp|run|var/run|dev|proc|sys)(/|$)`)
 	// takenDir matches the data directory, and directories that the printed steps must not give to the node's user.
-	takenDir = regexp.MustCompile(
-		`^/(|boot|etc|etc/lockstep|media|mnt|opt|srv|usr|var|var/(backups|lib|log)|var/lib/lockstep(/data(/.*)?)?)$`)
+	takenDir = regexp.MustCompile(`^/(|boot|etc|etc/lockstep|home|media|mnt|opt|root|srv|tmp|usr|var|` +
+		`var/(backups|lib|log|tmp)|var/lib/lockstep(/data(/.*)?)?)$`)
 )
 
 func isDirectory(to string) bool { return to != "" && !strings.HasPrefix(to, store.Scheme) }
+
+// usesUnit reports whether the printed steps start any node under systemd.
+func (p *plan) usesUnit() bool {
+	return slices.ContainsFunc(p.asked, func(n node) bool { return !n.sharesMachine(p.all) })
+}
 
 // destination returns the setting backup.to, unless the nodes could not use it.
 func (p *plan) destination(to string) (string, error) {
@@ -33,8 +40,7 @@ func (p *plan) destination(to string) (string, error) {
 	if err != nil || !isDirectory(to) {
 		return to, err
 	}
-	usesUnit := slices.ContainsFunc(p.asked, func(n node) bool { return !n.sharesMachine(p.all) })
-	if !usesUnit && p.all[0].isLoopback() && to != "-" { // The nodes run on this machine.
+	if !p.usesUnit() && p.all[0].isLoopback() && !notLocal.MatchString(to) { // The nodes run on this machine.
 		if to, err = filepath.Abs(to); err != nil {
 			return "", err
 		}
@@ -49,8 +55,6 @@ func (p *plan) destination(to string) (string, error) {
 	switch {
 	case strconv.Quote(to) != `"`+to+`"`:
 		return "", errors.New("the path cannot contain double quotes, backslashes or invisible characters")
-	case usesUnit && hiddenDir.MatchString(to):
-		return "", fmt.Errorf("lockstep.service cannot keep files in %s: use a directory below /mnt or /srv", to)
 	case takenDir.MatchString(to) || slices.ContainsFunc(p.all, holdsIt):
 		return "", fmt.Errorf("%s has another purpose: use a separate directory, such as /mnt/backups/lockstep", to)
 	}

@@ -8,8 +8,11 @@ for file in *; do
   backup.conf)
     install -Dm644 -t /etc/systemd/system/lockstep.service.d backup.conf
     dir=$(sed -n 's/%%/%/g; s/^ReadWritePaths="-\(.*\)"$/\1/p' backup.conf)
-    # An NFS server may deny root access.
-    install -d -o lockstep -m 700 "$dir" ||
+    # A directory with other files keeps its owner. An NFS server may deny root access.
+    if [ -z "$(ls -A -I lost+found -I 'lockstep-*' "$dir" 2>/dev/null)" ]; then
+      install -d -o lockstep -m 700 "$dir" || true
+    fi
+    runuser -u lockstep -- test -w "$dir" ||
       echo "Warning: backups will fail unless the user lockstep can write to $dir." >&2
     ;;
   *) install -b -g lockstep -m 640 "./$file" /etc/lockstep/ ;;

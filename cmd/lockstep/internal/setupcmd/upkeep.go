@@ -140,6 +140,10 @@ func (p *plan) warnOfUpkeep(app *cli.App) {
 			noRetention = append(noRetention, n.name)
 		}
 	}
+	if to := p.upkeep.Backup.To; p.usesUnit() && hiddenDir.MatchString(to) { // The nodes may run without systemd.
+		app.Say("Warning: lockstep.service cannot keep files in " + to + ", so backups will fail under systemd. " +
+			"Use a directory below /mnt or /srv.")
+	}
 	if noBackups != nil {
 		app.Say("Warning: without --backup-to, no backups are scheduled on " + strings.Join(noBackups, ", ") +
 			". For instructions, repeat this command with that flag.")
