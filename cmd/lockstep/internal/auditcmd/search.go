@@ -83,7 +83,10 @@ The result outcome_unknown means that a change may or may not have been applied.
 			if out.Truncated {
 				gaps = append(gaps, limitReached)
 			}
-			return cmp.Or(out.end(), complete.check(gaps...))
+			if err := out.end(); err != nil {
+				return err
+			}
+			return complete.check(gaps...)
 		},
 	}
 	f.addFlags(cmd)
