@@ -156,7 +156,8 @@ var privileges = []privilege{
 			"service/iam/sweep.go", "service/iam/usage.go", "service/keys/arrival.go",
 			"service/keys/schedule", "service/keys/usage.go", "service/merge/merge.go", "service/objects/fetches.go",
 			"service/merge/review.go", "service/approval/requests.go:Sweep", "service/gate/approval.go:UseApproval",
-			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go"},
+			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go",
+			"service/merge/rejoin.go:remindFor"},
 	},
 	{
 		"read the catalog without a request",
