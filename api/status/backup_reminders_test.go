@@ -68,3 +68,9 @@ func TestFoundBackupsAreRestoredOnlyIntoAnEmptyCluster(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestMergeAdviceCoversRekeysAndRehearsals(t *testing.T) {
+	if a := Advice[BackupAhead]; !strings.Contains(a, "rekey") || !strings.Contains(a, "rehearsal") {
+		t.Error(a)
+	}
+}

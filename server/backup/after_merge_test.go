@@ -66,3 +66,15 @@ func TestMergeAfterARevert(t *testing.T) {
 	w.secretIs("kv/both", "old", "ours", "lost", "ours")
 	w.secretIs("kv/new", "lost")
 }
+
+func TestMergeFromALaterEpoch(t *testing.T) {
+	w := newWorld(t)
+	lost := worldOf(t, w.Fork(t))
+	lost.saved = lost.save()
+	lost.rollBack()
+	lost.putSecret("kv/new", "lost")
+	rotated := lost.rotate(w.key)
+	lists(t, w.merge(lost.save()).Left)
+	w.decrypts("", rotated)
+	w.secretIs("kv/new", "lost")
+}

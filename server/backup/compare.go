@@ -33,12 +33,15 @@ func (s *Schedule) readManifests(ctx context.Context, own archive.Name, files []
 	s.manifests = map[store.File]*archive.Manifest{}
 	for _, f := range slices.Backward(files) {
 		n, ok := archive.ParseName(f.Name)
-		if !ok || n.Cluster != own.Cluster || n.Epoch < restore.Epoch || n.Epoch > own.Epoch {
+		if !ok || n.Cluster != own.Cluster || n.Epoch < restore.Epoch {
 			continue
 		}
 		b := stored{Name: n, size: f.Size, manifest: known[f]}
 		if n == s.newest.Name || b.manifest == nil && time.Since(began) < manifestTime {
 			b.manifest, b.err = ReadManifest(ctx, s.Store, n.String())
+		}
+		if m, seen := known[f]; isDamaged(b.err) && (!seen || m != nil) {
+			s.Logger.ErrorContext(ctx, "a backup is damaged", "file", f.Name, "error", b.err)
 		}
 		if !errors.Is(b.err, fs.ErrNotExist) {
 			s.manifests[f] = b.manifest
@@ -53,7 +56,8 @@ func (s *Schedule) readManifests(ctx context.Context, own archive.Name, files []
 func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incomplete error) {
 	v := s.Keeper.FSM.View()
 	beyond := func(b stored) bool {
-		return b.manifest != nil && b.manifest.Epoch == v.Epoch() && b.manifest.Index > v.Index()
+		m := b.manifest
+		return m != nil && (m.Epoch > v.Epoch() || m.Epoch == v.Epoch() && m.Index > v.Index())
 	}
 	// The manifests were read first, so a confirmed view has reached every backup of its own history.
 	confirmed := may && slices.ContainsFunc(all, beyond) && s.Confirm(ctx) == nil
@@ -61,14 +65,14 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 	known, unsure := s.Keeper.mark(marks{})
 	setBack, _ := v.Revision(fsm.KindRestore, fsm.SetBackID)
 	pauses := slices.DeleteFunc(known.Pauses, func(p span) bool { return p.SetBack != setBack || p.Epoch != v.Epoch() })
-	var add marks
+	var add, sharedOnly marks
 	var ahead []stored
 	s.protected, s.undecided = map[archive.Name]bool{}, false
 	for i, b := range all {
 		m := b.manifest
 		if m == nil {
 			s.protected[b.Name] = !isDamaged(b.err)
-			if b.Epoch == v.Epoch() && !isDamaged(b.err) {
+			if b.Epoch >= v.Epoch() && !isDamaged(b.err) {
 				incomplete = cmp.Or(incomplete, b.err)
 			}
 			continue
@@ -79,6 +83,8 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 		case beyond(b) && !confirmed:
 			s.protected[b.Name], s.undecided = true, true
 			continue
+		case m.Epoch > v.Epoch(): // A node that was left behind must not take this mark along when it rejoins.
+			sharedOnly.Ahead = append(sharedOnly.Ahead, state)
 		case beyond(b) || anyHas(pauses, m):
 			add.Ahead = append(add.Ahead, state)
 		default:
@@ -97,6 +103,7 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 			"file", store.Join(s.To, ahead[0].String()))
 	}
 	s.marks, unsure = s.Keeper.mark(add)
+	s.marks = s.marks.with(sharedOnly)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ahead = ahead

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -133,6 +134,70 @@ func (c *site) count(want int) {
 	}
 }
 
+// unmerged checks what a restore of the node's newest backup would lack.
+func (c *site) unmerged(n *node, want ...string) {
+	c.Helper()
+	files, err := n.Store.List(c.Context())
+	c.must(err)
+	got, err := Unmerged(c.Context(), n.Store, n.newest.Name, files)
+	if err != nil || !slices.EqualFunc(got, want, func(n archive.Name, s string) bool { return n.String() == s }) {
+		c.Errorf("got %v, %v; want %q", got, err, want)
+	}
+}
+
+func TestAheadInALaterEpoch(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		image := c.state.View()
+		body, _ := cbor.Marshal([]uint64{fsm.NextEpoch(time.Now().UnixMilli(), 0, 1), fsm.FirstEpoch})
+		c.put(fsm.KindNode, fsm.FailoverID, body)
+		file, lost := c.lose(2)
+		c.boot(image)
+		n, lagging := c.node("a", true, ""), c.node("b", false, "")
+		lagging.Confirm = func(context.Context) error { return errors.New("no leader") }
+		c.after(0, lagging, n)
+		c.ahead(lagging, "")
+		c.ahead(n, file)
+		n.Keeper.AfterMerge(c.Context(), lost, true)
+		c.ahead(n, "")
+		c.boot(lost) // As after a rejoin.
+		n = c.node("a", true, n.Keeper.MarksFile)
+		c.after(0, n)
+		c.ahead(n, "")
+	})
+}
+
+func TestDamageIsLogged(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		var log strings.Builder
+		n := c.node("a", true, "")
+		c.after(0, n)
+		file := n.newest.String()
+		c.must(os.Truncate(filepath.Join(c.dir, file), 99))
+		for _, n := range []*node{c.node("b", false, ""), c.node("a", true, "")} {
+			n.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			c.after(relistInterval, n)
+			c.after(relistInterval, n)
+		}
+		if s := log.String(); strings.Count(s, `damaged" file=`+file) != 2 ||
+			!strings.Contains(s, `was removed" file=`+file) {
+			c.Error(s)
+		}
+	})
+}
+
+func TestFailureEndsWithAnotherNodesBackup(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		a, b := c.node("a", false, ""), c.node("b", true, "")
+		c.must(os.Remove(c.dir))
+		c.after(0, a, b)
+		c.must(os.Mkdir(c.dir, 0o700))
+		c.after(time.Minute, a, b)
+		if c.after(time.Minute, a); a.State().Failure != "" {
+			c.Errorf("%+v", a.State())
+		}
+	})
+}
+
 func TestAheadUntilMerged(t *testing.T) {
 	for _, level := range []uint32{5, 6} {
 		onSite(t, level, func(c *site) {
@@ -197,10 +262,13 @@ func TestAheadOfTwoLostHistories(t *testing.T) {
 		n := c.node("a", true, "")
 		c.days(1, n)
 		c.ahead(n, second)
+		c.unmerged(n, second, first)
 		n.Keeper.AfterMerge(c.Context(), secondState, true)
 		c.ahead(n, first)
 		n.Keeper.AfterMerge(c.Context(), firstState, true)
 		c.ahead(n, "")
+		c.days(1, n)
+		c.unmerged(n)
 	})
 }
 
@@ -214,6 +282,7 @@ func TestNothingIsAheadAfterASetBack(t *testing.T) {
 		c.must(err)
 		c.days(3, n)
 		c.ahead(n, "")
+		c.unmerged(n)
 	})
 }
 

@@ -99,26 +99,33 @@ func (all Merges) Has(m *archive.Manifest) bool { return anyHas(all, m) }
 
 // ReadMerges verifies a whole backup, and returns the merges that it records.
 func ReadMerges(ctx context.Context, p store.Store, name string) (Merges, error) {
+	h, err := readHistory(ctx, p, name)
+	return h.Merged, err
+}
+
+func readHistory(ctx context.Context, p store.Store, name string) (history, error) {
 	c, err := p.Open(ctx, name)
 	if err != nil {
-		return nil, err
+		return history{}, err
 	}
 	defer c.Close()
 	f, err := archive.Open(c, c.Size())
 	if err != nil {
-		return nil, err
+		return history{}, err
 	}
-	var found marks
+	found := history{oldest: &f.Manifest}
 	err = f.Manifest.Scan(f.Snapshot(), func(ref fsm.Ref, r fsm.Record) (err error) {
 		if ref.Kind == fsm.KindRestore && ref.ID == marksID {
-			found, err = decodeMarks(r.Body)
+			found.marks, err = decodeMarks(r.Body)
+		} else if ref.Kind == fsm.KindRestore && ref.ID == fsm.SetBackID {
+			found.setBack = r.Revision
 		}
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return history{}, err
 	}
-	return found.Merged, nil
+	return found, nil
 }
 
 // mark adds to this node's marks, and returns them together with the cluster's. The result is usable after an error,

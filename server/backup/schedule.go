@@ -264,6 +264,9 @@ func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
 			s.removeExpired(ctx, own, files)
 		}
 	}
+	if s.failure != "" || s.extraFailure != "" { // Another node's backup ends the failure.
+		s.nextLook = earlier(s.nextLook, now.Add(minRetryDelay))
+	}
 	if s.nextAttempt.After(now) {
 		s.nextLook = earlier(s.nextLook, s.nextAttempt)
 	}
@@ -367,6 +370,8 @@ func (s *Schedule) verifyNewest(ctx context.Context, own archive.Name, b stored)
 	if isDamaged(err) {
 		if err := s.Store.Remove(ctx, newest.String()); err != nil {
 			s.Logger.WarnContext(ctx, "a damaged backup could not be removed", "file", newest.String(), "error", err)
+		} else {
+			s.Logger.WarnContext(ctx, "a damaged backup was removed", "file", newest.String())
 		}
 	}
 	return false

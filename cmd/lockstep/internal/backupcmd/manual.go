@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -52,6 +53,47 @@ func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string,
 	if len(unchecked) > 0 {
 		a.Say("Could not check whether these files are newer backups: " + joinFirstFew(unchecked))
 	}
+}
+
+// sayOtherBackups follows the choice of a scheduled backup from a store. It names the backups whose keys that file may
+// lack or, if the file is unusable, the one to use instead.
+func (a commands) sayOtherBackups(ctx context.Context, at, file string, usable bool) {
+	p, err := store.At(at, a.Env)
+	if err == nil {
+		err = printOtherBackups(ctx, a.Err, p, file, usable)
+	}
+	if err != nil {
+		a.Say("Could not compare the selected backup with the others: " + err.Error())
+	}
+}
+
+func printOtherBackups(ctx context.Context, w io.Writer, p store.Store, file string, usable bool) error {
+	at, name := store.Split(file)
+	chosen, _ := archive.ParseName(name)
+	path := func(n archive.Name) string { return cli.Cell(text.ShellWord(store.Join(at, n.String()))) }
+	files, err := p.List(ctx)
+	if err != nil {
+		return err
+	}
+	if !usable {
+		for _, n := range slices.Concat(groupBackups(files)...) {
+			if _, err := backup.ReadMerges(ctx, p, n.String()); err == nil && n != chosen { // It verifies the file.
+				fmt.Fprintf(w, "The selected backup cannot be read. The newest intact one, which may lack recent\n"+
+					"keys, is:\n  %s\n", path(n))
+				break
+			}
+		}
+		return nil
+	}
+	lost, err := backup.Unmerged(ctx, p, chosen, files)
+	if len(lost) > 0 {
+		fmt.Fprint(w, "Warning: the selected backup may lack keys from before or after a revert of the\n"+
+			"nodes. If you restore it, run these commands before 'release':\n")
+	}
+	for _, n := range lost {
+		fmt.Fprintf(w, "  lockstep operator snapshot merge %s\n", path(n))
+	}
+	return err
 }
 
 func compareStates(a, b *archive.Manifest) int {

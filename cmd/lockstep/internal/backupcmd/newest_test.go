@@ -120,3 +120,25 @@ func TestFailoverIsLaterThanTheSiteThatKeptRunning(t *testing.T) {
 		t.Error("a recovery would continue the history that was left behind")
 	}
 }
+
+func TestOtherBackupsAreNamed(t *testing.T) {
+	config, _, _, _ := seal.Initialize(seal.Params{Shares: 2, Threshold: 2, AllowUnlocked: true})
+	encoded, _ := config.Encode()
+	dir := store.Directory{Path: t.TempDir()}
+	var files []string
+	for i, index := range []uint64{9, 5} {
+		n := archive.Name{Cluster: strings.Repeat("a", 32), Epoch: 1, Node: "a", Made: time.Unix(int64(i), 0)}
+		files = append(files, filepath.Join(dir.Path, n.String()))
+		var b bytes.Buffer
+		if writeAtIndex(t, &b, encoded, index) != nil || os.WriteFile(files[i], b.Bytes(), 0o600) != nil {
+			t.Fatal("no backup")
+		}
+	}
+	for usable, want := range map[bool]string{true: "merge ", false: "is:\n  "} {
+		var said strings.Builder
+		err := printOtherBackups(t.Context(), &said, dir, files[1], usable)
+		if err != nil || !strings.Contains(said.String(), want+files[0]) {
+			t.Errorf("%v: %s", err, &said)
+		}
+	}
+}

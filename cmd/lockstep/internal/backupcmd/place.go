@@ -27,7 +27,11 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	if f, s, err = readSnapshot(c, c.Size(), file, verify); err != nil {
+	f, s, err = readSnapshot(c, c.Size(), file, verify)
+	if verify && file != at && !errors.Is(err, archive.ErrLater) && (err != nil || !f.Manifest.IsLater()) {
+		a.sayOtherBackups(ctx, at, file, err == nil)
+	}
+	if err != nil {
 		return nil, nil, nil, errors.Join(err, c.Close())
 	}
 	return f, s, c.Close, nil
