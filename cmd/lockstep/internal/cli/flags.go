@@ -14,7 +14,8 @@ import (
 var guardFlags = []string{"account-id", "attempt", "before", "beside", "boundary", "ca-file", "checkpoint", "compare",
 	"credentials", "data", "expires", "from", "grantee", "group", "idempotency-key", "issuer", "jwks-file", "key",
 	"material-id", "only", "origin", "out", "policy", "policy-arn", "policy-file", "principal", "recipient", "resource",
-	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep", "cert", "csr", "tenant"}
+	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep", "cert", "csr", "tenant",
+	"backup-to", "audit-retain-size"}
 
 // notGuards lists, by command, the flags that have the name of a guard but accept an empty value.
 var notGuards = map[string][]string{
