@@ -120,7 +120,7 @@ func TestWrittenTo(t *testing.T) {
 	dir := t.TempDir()
 	other := t.TempDir()
 	cfg := config.Node{DataDir: dir,
-		Audit: config.Audit{File: filepath.Join(dir, "audit.jsonl"), Compress: true, RetainSize: 5, Sinks: []string{
+		Audit: config.Audit{File: filepath.Join(dir, "audit.jsonl"), Compress: true, MaxSize: 5, RetainSize: 5, Sinks: []string{
 			"stdout:", "file:" + dir + "/second.jsonl", "file:" + other + "/third.jsonl", "file:" + other + "/fourth.jsonl"}}}
 	directories, trails := writtenPaths(cfg)
 	if want := []disk.Directory{{Name: "data", Path: dir}, {Name: "audit", Path: dir}, {Name: "audit:" + other, Path: other}}; !slices.Equal(directories, want) {
@@ -128,5 +128,9 @@ func TestWrittenTo(t *testing.T) {
 	}
 	if len(trails) != 4 || trails[3] != (disk.Trail{Path: other + "/fourth.jsonl", Compress: true, RetainSize: 5}) {
 		t.Errorf("trails %v", trails)
+	}
+	cfg.Audit.MaxSize = 0
+	if _, trails = writtenPaths(cfg); trails[0].RetainSize != 0 {
+		t.Errorf("retention bounds a file that is never rotated: %v", trails)
 	}
 }
