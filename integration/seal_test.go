@@ -393,15 +393,15 @@ func TestUnsealAttempts(t *testing.T) {
 // submitShares submits shares to one node, which relays them.
 func submitShares(c *testcluster.Cluster, n *testcluster.Node, shares ...string) {
 	c.TB.Helper()
-	for _, share := range shares {
-		c.Eventually(10*time.Second, "a share", func(ctx context.Context) error {
+	c.Eventually(30*time.Second, "the shares", func(ctx context.Context) error {
+		for _, share := range shares { // A failed attempt may have discarded the earlier shares.
 			_, err := n.Client().Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(share), Cluster: true})
-			if kms.CodeOf(err) == kms.CodeShareDuplicate {
-				return nil
+			if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
+				return err
 			}
-			return err
-		})
-	}
+		}
+		return nil
+	})
 }
 
 // staySealed checks that nodes stay sealed for several rounds of relaying.
