@@ -45,6 +45,7 @@ var notGuards = map[string][]string{
 	"oidc-provider update": {"ca-file", "jwks-file"},
 	"profile add":          {"credentials", "from", "role"},
 	"profile set":          {"credentials", "from", "role"},
+	"server":               {"backup-to", "audit-retain-size"},
 	"trust-anchor update":  {"ca-file"},
 }
 
