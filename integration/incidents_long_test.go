@@ -185,10 +185,11 @@ func allAreReverted(in *incident) {
 func holderLeaves(in *incident) {
 	in.scheduleBackups(daily)
 	key := in.addKey()
-	if said := in.must("operator snapshot restore --drill " + in.backups); !strings.Contains(said, key+" "+notInBackup) {
+	said := in.must("operator snapshot restore --drill " + in.backups)
+	if !strings.Contains(said, key+" "+notInBackup) {
 		in.t.Fatalf("the drill does not show a missing key: %s", said)
 	}
-	said := in.must("operator rekey")
+	said = in.must("operator rekey")
 	in.c.Shares = nil
 	for _, m := range regexp.MustCompile(`SHARE \d (\S+)`).FindAllStringSubmatch(said, -1) {
 		in.c.Shares = append(in.c.Shares, m[1])

@@ -120,8 +120,9 @@ func TestWrittenTo(t *testing.T) {
 	dir := t.TempDir()
 	other := t.TempDir()
 	cfg := config.Node{DataDir: dir,
-		Audit: config.Audit{File: filepath.Join(dir, "audit.jsonl"), Compress: true, MaxSize: 5, RetainSize: 5, Sinks: []string{
-			"stdout:", "file:" + dir + "/second.jsonl", "file:" + other + "/third.jsonl", "file:" + other + "/fourth.jsonl"}}}
+		Audit: config.Audit{File: filepath.Join(dir, "audit.jsonl"), Compress: true, MaxSize: 5, RetainSize: 5,
+			Sinks: []string{"stdout:", "file:" + dir + "/second.jsonl",
+				"file:" + other + "/third.jsonl", "file:" + other + "/fourth.jsonl"}}}
 	directories, trails := writtenPaths(cfg)
 	if want := []disk.Directory{{Name: "data", Path: dir}, {Name: "audit", Path: dir}, {Name: "audit:" + other, Path: other}}; !slices.Equal(directories, want) {
 		t.Errorf("%q, want %q", directories, want)

@@ -421,7 +421,8 @@ func BenchmarkPages(b *testing.B) {
 func TestANodeThatHasNotJoinedOffersNoInitOrRestore(t *testing.T) {
 	s := newSite(t)
 	s.system.fresh, s.system.lag = true, -1
-	if w := s.send(startPath, ""); !has(w, "Waiting for the other nodes") || has(w, "restore") || has(w, "operator init") {
+	if w := s.send(startPath, ""); !has(w, "Waiting for the other nodes") || has(w, "restore") ||
+		has(w, "operator init") {
 		t.Error(w.Body)
 	}
 }

@@ -195,7 +195,8 @@ func TestRequireComplete(t *testing.T) {
 	check := func(line string, page kms.LookupEventsAnswer, why string) {
 		page.Events = []json.RawMessage{event, event}
 		fails := min(len(why), 1)
-		for flags, want := range map[string]int{"": 0, "--require-complete": fails, "--require-complete -o json": fails} {
+		for flags, want := range map[string]int{"": 0, "--require-complete": fails,
+			"--require-complete -o json": fails} {
 			n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {&page}}}
 			code, out, said := lockstep(t, serve(t, n), "", strings.Fields("audit "+line+" "+flags)...)
 			if code != want || out == "" || want == 1 && !strings.Contains(said, "--require-complete: "+why) {

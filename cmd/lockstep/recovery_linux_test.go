@@ -160,7 +160,8 @@ func TestAdviceRecoversADestroyedSecret(t *testing.T) {
 	for name, destroy := range map[string]string{"kv/a": "destroy kv/a 1", "kv/b": "destroy-all kv/b"} {
 		advice := "operator snapshot merge FILE --secret " + name
 		for _, line := range []string{destroy + " --yes", "get " + name, "undelete " + name + " 1"} {
-			if _, _, said := lockstep(t, o.env, "", strings.Fields("secret "+line)...); !strings.Contains(said, advice) {
+			_, _, said := lockstep(t, o.env, "", strings.Fields("secret "+line)...)
+			if !strings.Contains(said, advice) {
 				t.Errorf("%s: %s", line, said)
 			}
 		}

@@ -20,10 +20,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
+const marksID fsm.ID = "backups" // the KindRestore record that holds the marks
+
 const (
-	marksID    fsm.ID = "backups" // the KindRestore record that holds the marks
-	eventMarks        = "backups.marked"
-	maxSpans          = 1024 // per list, so that the marks fit into a record
+	eventMarks = "backups.marked"
+	maxSpans   = 1024 // per list, so that the marks fit into a record
 )
 
 var errDamagedMarks = errors.New("the file is damaged, so this node removes no backups. Merge any backups from " +

@@ -21,7 +21,10 @@ import (
 
 // emptyCluster returns the Keeper of a cluster that has taken the newest level, but was never initialized.
 func (w *world) emptyCluster() *backup.Keeper {
-	k := *w.keeper
+	from := w.keeper
+	k := backup.Keeper{LogNow: from.LogNow, Clock: from.Clock, OldestTimes: from.OldestTimes, Name: from.Name,
+		Version: from.Version, Partition: from.Partition, PreviousDir: from.PreviousDir, MarksFile: from.MarksFile,
+		AllowUnlocked: from.AllowUnlocked, Logger: from.Logger}
 	k.FSM, k.ClusterID = fsm.New(fsm.Options{}), func() string { return "" }
 	k.Catalog = catalog.New(k.FSM, k.Partition, nil)
 	k.Propose = func(_ context.Context, txn *fsm.Txn) (fsm.Outcome, error) {

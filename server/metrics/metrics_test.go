@@ -188,7 +188,8 @@ func TestTable(t *testing.T) {
 		Limits:       []limits.Use{limits.Users.Use(1)},
 		KMIPClients:  []KMIPClient{{"1", "db", now, now}},
 		Approvals:    &ceremony.ApprovalStatus{},
-		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 3, 4}}, Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
+		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 3, 4}},
+		Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
 	got := gathered(t, node(s))
 	for i := range stateMetrics {
 		name := strings.Split(stateMetrics[i].desc.String(), `"`)[1]

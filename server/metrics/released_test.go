@@ -25,8 +25,10 @@ func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 		Limits:      []limits.Use{limits.Users.Use(1)},
 		KMIPClients: []KMIPClient{{"1", "db", now, now}},
 		Scheduler:   []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
-		Approvals: &ceremony.ApprovalStatus{},
-		Audit:     Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now}, Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 3, 4}}, Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
+		Approvals:    &ceremony.ApprovalStatus{},
+		Audit:        Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now},
+		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 3, 4}},
+		Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
 	m.Request(kms.OpEncrypt, "rest", "", time.Millisecond)
 	m.Used(kms.OpEncrypt, kms.SymmetricDefault, "key")
 	m.PendingDeletion("key")
