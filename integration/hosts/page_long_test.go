@@ -112,7 +112,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 	o.await("lockstep operator snapshot verify first.backup", "VERIFIED", 1)
 	eventually(t, "the leader makes a scheduled backup", func() error {
 		_, err := o.try(user, "", `for n in 1 2 3; do
-			ssh kms$n.example.com sudo lockstep operator snapshot verify /mnt/backups/lockstep && exit; done`)
+			ssh kms$n.example.com sudo lockstep operator snapshot verify /mnt/backups/lockstep && break; done`)
 		return err
 	})
 	o.await("ssh kms1.example.com 'sudo -u lockstep lockstep server --config /etc/lockstep/config.yaml --check'",
