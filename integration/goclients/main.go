@@ -1,4 +1,4 @@
-// Goclients runs Lockstep's Go client for integration/clients/availability, whose module cannot import it. It serves
+// Command goclients runs the Go client for integration/clients/availability, whose module cannot import it. It serves
 // net/rpc on standard input and output until the input ends.
 //
 //	goclients CA_FILE ADDRESS...
