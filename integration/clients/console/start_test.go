@@ -106,7 +106,7 @@ func TestFirstStartAndFailures(t *testing.T) {
 	c.Kill(t, 0)
 	c.AwaitLeader(t, 1, 2)
 	b.visit(c.URL + "/ui/cluster")
-	b.sees("node-0 is not responding", "Check that the node is running", "2 of 3")
+	b.sees("node-0 is not responding", "Start node-0, or read its log", "2 of 3")
 	b.checkPage("cluster-unwell")
 	b.lacks("No schedule") // The dead node may have one.
 	b.click("Backups")
