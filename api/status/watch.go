@@ -95,7 +95,10 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 			n.Health = &wire.HealthAnswer{Name: m.Name, Initialized: true, Sealed: m.Sealed, Leader: m.Leader, Version: m.Version, AppliedIndex: m.AppliedIndex}
 			n.SampleError = "a node that is sealed or runs another version sends no report"
 		default:
-			m.Healthy, n.Error = false, cmp.Or(m.Reason, "the node did not report in time")
+			m.Healthy, n.Error = false, m.Reason
+			if m.Reason == "" || strings.HasSuffix(m.Reason, "not responding") { // The finding already says that.
+				n.Error = "the node did not report in time"
+			}
 		}
 		r.Nodes, a.Nodes = append(r.Nodes, n), append(a.Nodes, n.status(m))
 	}

@@ -61,6 +61,7 @@ lockstep_unreadable_records 1
 		ofB, _ := b.Report()
 		members := voters("a", "b", "sealed", "silent")
 		members[2].Sealed = true
+		members[3].Healthy, members[3].Reason = false, "it is not responding"
 		return a.Judge(members, nil, [][]byte{ofA, ofB, []byte("nonsense")})
 	}
 	judge(0, 10)
@@ -70,6 +71,9 @@ lockstep_unreadable_records 1
 	}
 	if checks(s.Findings) != "unreadable unreadable sealed unreachable bearing" || s.Nodes[3].Member.Healthy {
 		t.Errorf("%+v of %+v", s.Findings, s.Nodes)
+	}
+	if got := s.Findings[3].Text; got != "silent is not responding: the node did not report in time" {
+		t.Error(got)
 	}
 	if s = judge(59*time.Minute, 0); s.Minutes[0].Requests != 8 || len(a.minutes) != 2 {
 		t.Errorf("an hour later: %+v, and %d minutes are kept", s.Minutes[0], len(a.minutes))
