@@ -282,18 +282,7 @@ func saveFile(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	err = errors.Join(writeAt(f, append(b, '\n')), platform.Sync(f), f.Close())
-	if err == nil {
-		err = os.Rename(path+".tmp", path)
-	}
-	if err == nil {
-		err = platform.SyncDir(filepath.Dir(path))
-	}
-	if err != nil {
+	if err := platform.ReplaceFile(path, append(b, '\n')); err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	return nil

@@ -50,3 +50,19 @@ func MakeDirs(path string) error {
 	}
 	return SyncDir(parent)
 }
+
+// ReplaceFile gives a file new content and mode 0600. After a crash, the file has all of its old or its new content.
+func ReplaceFile(path string, content []byte) error {
+	f, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err = errors.Join(err, Sync(f), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}

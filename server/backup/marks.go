@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/fxamacker/cbor/v2"
@@ -149,21 +148,9 @@ func (k *Keeper) mark(add marks) (marks, error) {
 	k.marks = k.marks.with(saved).with(add)
 	err = errors.Join(err, damaged, unreadable)
 	if next := k.marks.encode(); err == nil && !bytes.Equal(next, body) {
-		err = replaceFile(k.MarksFile, next)
+		err = platform.ReplaceFile(k.MarksFile, next)
 	}
 	return shared.with(k.marks), err
-}
-
-func replaceFile(path string, content []byte) error {
-	f, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err = errors.Join(err, platform.Sync(f), f.Close()); err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(f.Name(), path), platform.SyncDir(filepath.Dir(path)))
 }
 
 // replicate adds to the cluster's marks, if its level allows that.
