@@ -16,6 +16,8 @@ import (
 // manifestTime limits how long one look reads manifests, so that a large bucket cannot delay a backup.
 const manifestTime = 30 * time.Second
 
+var errNotReadYet = errors.New("some backups have not been read yet, because the destination is slow")
+
 // stored is a scheduled backup in the store.
 type stored struct {
 	archive.Name
@@ -39,6 +41,8 @@ func (s *Schedule) readManifests(ctx context.Context, own archive.Name, files []
 		b := stored{Name: n, size: f.Size, manifest: known[f]}
 		if n == s.newest.Name || b.manifest == nil && time.Since(began) < manifestTime {
 			b.manifest, b.err = ReadManifest(ctx, s.Store, n.String())
+		} else if b.manifest == nil {
+			b.err = errNotReadYet
 		}
 		if m, seen := known[f]; isDamaged(b.err) && (!seen || m != nil) {
 			s.Logger.ErrorContext(ctx, "a backup is damaged", "file", f.Name, "error", b.err)

@@ -352,6 +352,26 @@ func TestUnreadManifestsAreKept(t *testing.T) {
 	})
 }
 
+type slowStore struct{ store.Directory }
+
+func (s slowStore) Open(ctx context.Context, name string) (store.Content, error) {
+	pass(manifestTime / 2)
+	return s.Directory.Open(ctx, name)
+}
+
+func TestManifestsBeyondTheTimeLimitAreReported(t *testing.T) {
+	onSite(t, 6, func(c *site) {
+		c.days(3, c.node("b", true, ""))
+		n := c.node("a", true, "")
+		n.Store = slowStore{store.Directory{Path: c.dir}}
+		for _, want := range []string{errNotReadYet.Error(), ""} {
+			if c.after(minRetryDelay, n); n.State().Trouble != want {
+				c.Errorf("want %q: %+v", want, n.State())
+			}
+		}
+	})
+}
+
 func TestMergeSurvivesAFailedMark(t *testing.T) {
 	for _, level := range []uint32{5, 6} {
 		onSite(t, level, func(c *site) {

@@ -504,6 +504,8 @@ func publicFailureReason(err error) string {
 		return "the backup destination does not respond"
 	case errors.Is(err, store.ErrRegion):
 		return "the bucket is in another region; the node's log has the value for AWS_REGION"
+	case errors.Is(err, errNotReadYet):
+		return errNotReadYet.Error()
 	case isDamaged(err):
 		return "the backup could not be read back"
 	}
