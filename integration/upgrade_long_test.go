@@ -40,8 +40,12 @@ func TestRollingUpgrade(t *testing.T) {
 
 func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	before, now := testcluster.Release(t, testcluster.Commits[release]), testcluster.Binary(t)
+	backups, withBackups := t.TempDir(), release >= 5
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before,
 		Config: func(_ int, cfg *config.Node) {
+			if withBackups {
+				cfg.Backup.Schedule, cfg.Backup.To = 24*time.Hour, backups
+			}
 			// The nodes compare digests at each checkpoint.
 			cfg.Raft.CheckpointInterval = 200 * time.Millisecond
 			// Each node then starts from a snapshot.
@@ -65,6 +69,12 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		if i == 0 && leaderFirst {
 			u.lead(n) // The restart has cost it the leadership, and the old nodes are to follow a new one.
 		}
+	}
+	if withBackups { // The earlier release must tolerate a file that it does not know.
+		c.Eventually(30*time.Second, "the node has saved its backup marks", func(context.Context) error {
+			_, err := os.Stat(filepath.Join(order[0].DataDir(), "backup-marks"))
+			return err
+		})
 	}
 	u.swapBinary(order[0], before)
 	u.swapBinary(order[0], now)
