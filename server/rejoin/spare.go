@@ -17,8 +17,8 @@ func isSpare(v *fsm.View, s *state, before []outcome) bool {
 	for _, o := range before {
 		merged = append(merged, o.record)
 	}
-	return s.offer != nil &&
-		slices.ContainsFunc(merged, func(f membership.Former) bool { return isComplete(v, f) && s.follows(f) })
+	covers := func(f membership.Former) bool { return isComplete(v, f) && f.Merged.Covers(s.reach()) }
+	return s.offer != nil && slices.ContainsFunc(merged, covers)
 }
 
 // reportSpares lists the spare states that are kept, and opens their items. It closes the items of settled states.
