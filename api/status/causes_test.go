@@ -87,7 +87,7 @@ func TestAnIncidentIsOneCause(t *testing.T) {
 		{nodes: "sole quarantined down", site: failover, command: "operator rejoin --unseal"},
 		{"up up up", unmerged, ceremony.NodeCopies{Node: "c"}, "operator rejoin --unseal --give-up b --give-up c", ""},
 		{"up up up", unmerged, ceremony.NodeCopies{Node: "c", Reason: "down"}, "operator rejoin --unseal", ""},
-		{"up up up", unmerged, saved, "operator rejoin --unseal", ""},
+		{"up up up", unmerged, saved, "operator rejoin --unseal", "add --give-up NAME"},
 	} {
 		r := clusterOf(tt.nodes, tt.site)
 		r.JudgeMembers(voters("a", "b", "c"))

@@ -15,12 +15,8 @@ func (r *Report) judgeUnmerged(s kms.Site) {
 	if len(s.Unmerged) > 0 {
 		r.Warn("unmerged", "%s may have keys and revocations that are not merged yet, from %s",
 			sitename.Or(s.Name, "old data directories"), strings.Join(s.Unmerged, ", "))
-		r.Findings[len(r.Findings)-1].Advice = giveUpAdvice("unmerged", s)
+		r.adviseRejoin(s.Name)
 	}
-}
-
-func giveUpAdvice(check string, s kms.Site) string {
-	return ForSite(strings.Replace(Advice[check], "NAME", strings.Join(s.Unmerged, " --give-up "), 1), s.Name)
 }
 
 // JudgeReplaced corrects the advice for unmerged nodes that are known to have no saved state, because empty nodes have
@@ -33,8 +29,9 @@ func (r *Report) JudgeReplaced(copies []ceremony.NodeCopies) {
 	}
 	for _, s := range r.sites() {
 		for i, f := range r.Findings {
-			if f.Advice == giveUpAdvice("unmerged", s) && !slices.ContainsFunc(s.Unmerged, mayHaveState) {
-				r.Findings[i].Advice = giveUpAdvice("replaced", s)
+			if f.Advice == ForSite(Advice["unmerged"], s.Name) && !slices.ContainsFunc(s.Unmerged, mayHaveState) {
+				names := strings.Join(s.Unmerged, " --give-up ")
+				r.Findings[i].Advice = ForSite(strings.Replace(Advice["replaced"], "NAME", names, 1), s.Name)
 			}
 		}
 	}
