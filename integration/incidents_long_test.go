@@ -30,6 +30,7 @@ func TestIncidents(t *testing.T) {
 		{"a power cut, and the lagging node returns first", laggingNodeReturnsFirst},
 		{"a machine is lost", machineIsLost},
 		{"two nodes are lost", twoNodesAreLost},
+		{"two nodes are lost, and only a backup has the last key", survivorLags},
 		{"a disk fills and is freed", diskFills},
 		{"the addresses change", addressesChange},
 		{"a secret is destroyed by mistake", secretIsDestroyed},
@@ -80,6 +81,24 @@ func twoNodesAreLost(in *incident) {
 	in.scheduleBackups(daily)
 	in.addKey()
 	in.checkKeys() // A key is recoverable only if it has reached the survivor.
+	loseTwoNodes(in)
+}
+
+func survivorLags(in *incident) {
+	survivor := in.c.Nodes[2]
+	in.checkKeys()
+	check(in.t, survivor.Stop())
+	copyTree(in.t, survivor.DataDir(), survivor.DataDir()+".snapshot")
+	lost := in.addKey()
+	in.scheduleBackups(daily)
+	survivor.Kill()
+	survivor.Wipe()
+	check(in.t, os.Rename(survivor.DataDir()+".snapshot", survivor.DataDir()))
+	loseTwoNodes(in)
+	in.follow(in.followDoctor("operator snapshot merge"), "key enable", "KEY", lost)
+}
+
+func loseTwoNodes(in *incident) {
 	for _, n := range in.c.Nodes[:2] {
 		n.Kill()
 		n.Wipe()

@@ -136,8 +136,9 @@ var Advice = map[string]string{
 	"backup": "check the node's log and the backup destination (backup.to); meanwhile, back up manually: " +
 		"'lockstep operator snapshot save FILE'",
 
-	BackupAhead: "if a restore rehearsal wrote it, only move its backups elsewhere. Otherwise, the nodes may have " +
-		"been reverted, so repeat any recent revocation or rekey: retired key shares work again. The backup is " +
+	BackupAhead: "if a restore rehearsal wrote it, only move its backups elsewhere. If another site has taken " +
+		"over, change nothing here, and rejoin this site there. Otherwise, a revert of the nodes or a failover " +
+		"lost the changes, so repeat any recent revocation or rekey: retired key shares work again. The backup is " +
 		"kept until you merge it completely: 'lockstep operator snapshot merge FILE'",
 	"backup_none": "take one now, and store it on another machine: " + saveManually + ". This reminder ends with " +
 		"the first scheduled backup, which needs backup.schedule and backup.to on every node",

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 )
 
 // manifestTime limits how long one look reads manifests, so that a large bucket cannot delay a backup.
@@ -69,6 +70,7 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 	known, unsure := s.Keeper.mark(marks{})
 	setBack, _ := v.Revision(fsm.KindRestore, fsm.SetBackID)
 	pauses := slices.DeleteFunc(known.Pauses, func(p span) bool { return p.SetBack != setBack || p.Epoch != v.Epoch() })
+	givenUp := hasGivenUp(v)
 	var add, sharedOnly marks
 	var ahead []stored
 	s.protected, s.undecided = map[archive.Name]bool{}, false
@@ -89,7 +91,7 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 			continue
 		case m.Epoch > v.Epoch(): // A node that was left behind must not take this mark along when it rejoins.
 			sharedOnly.Ahead = append(sharedOnly.Ahead, state)
-		case beyond(b) || anyHas(pauses, m):
+		case beyond(b), anyHas(pauses, m), givenUp && lostInFailover(v, m):
 			add.Ahead = append(add.Ahead, state)
 		default:
 			s.protected[b.Name] = unsure != nil
@@ -115,6 +117,28 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 		return errors.New(s.Keeper.MarksFile + ": " + unsure.Error())
 	}
 	return incomplete
+}
+
+// hasGivenUp reports whether nodes that a failover left behind were given up, and no others await a rejoin. Until
+// then a backup should not be merged, because only a rejoin repeats revocations.
+func hasGivenUp(v *fsm.View) (givenUp bool) {
+	for _, n := range membership.All(v) {
+		for _, f := range n.FormerStates(v) {
+			if f.Settled == 0 {
+				return false
+			}
+			givenUp = givenUp || f.GivenUp
+		}
+	}
+	return givenUp && v.FailedOver()
+}
+
+// lostInFailover reports whether a backup has changes that neither the last failover nor a rejoin has kept.
+func lostInFailover(v *fsm.View, m *archive.Manifest) bool {
+	failover, _ := v.Get(fsm.KindNode, fsm.FailoverID) // It has the timestamp of the entry before it.
+	rejoined := func(f membership.Former) bool { return f.Merged.Epoch == m.Epoch && f.Merged.Index >= m.Index }
+	return m.Epoch < v.Epoch() && m.LogTime > failover.Stamp &&
+		!slices.ContainsFunc(membership.MergedStates(v), rejoined)
 }
 
 func isMerged(v *fsm.View, known marks, m *archive.Manifest) bool {

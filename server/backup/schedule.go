@@ -94,7 +94,7 @@ type Schedule struct {
 // situation holds everything whose change calls for a look at the store.
 type situation struct {
 	history                     archive.Name // with the start of the period
-	may, leads                  bool
+	may, leads, givenUp         bool
 	pause                       fsm.Pause
 	level                       uint32
 	seal, marks, upload, merges uint64
@@ -103,7 +103,7 @@ type situation struct {
 func (s *Schedule) situation(own archive.Name) situation {
 	v := s.Keeper.FSM.View()
 	own.Made = own.Made.Truncate(s.Every)
-	at := situation{history: own, level: v.Level(), merges: s.Keeper.merges.Load()}
+	at := situation{history: own, level: v.Level(), merges: s.Keeper.merges.Load(), givenUp: hasGivenUp(v)}
 	at.may, at.leads = s.MayBackUp()
 	at.may = at.may && !s.awaitsRelease()
 	if all := s.Keeper.FSM.Pauses(); len(all) > 0 {
