@@ -8,8 +8,8 @@ for file in *; do
   backup.conf)
     install -Dm644 -t /etc/systemd/system/lockstep.service.d backup.conf
     dir=$(sed -n 's/%%/%/g; s/^ReadWritePaths="-\(.*\)"$/\1/p' backup.conf)
-    # A directory with other files keeps its owner. An NFS server may deny root access.
-    if [ -z "$(ls -A -I lost+found -I 'lockstep-*' "$dir" 2>/dev/null)" ]; then
+    # Other nodes may share a directory that has files or an owner. An NFS server may deny root access.
+    if [ ! -e "$dir" ] || { [ "$(stat -c %u "$dir")" = 0 ] && [ -z "$(ls -A -I lost+found "$dir")" ]; }; then
       install -d -o lockstep -m 700 "$dir" || true
     fi
     runuser -u lockstep -- test -w "$dir" ||
