@@ -33,8 +33,8 @@ func (g *Collector) AddUnsealFlag(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// Unseal carries out --unseal after the node at addr has completed a ceremony, and reports whether that worked. A
-// failure is only printed, because a script that saw an error would repeat the ceremony.
+// Unseal carries out --unseal after the node at addr has completed a ceremony, and reports whether it saw every
+// member unsealed. A failure is only printed, because a script that saw an error would repeat the ceremony.
 //
 // Only that node gets the shares, and it relays them to its members. Another address may be a node that was left behind
 // without knowing it, and would serve outdated data.
@@ -71,6 +71,7 @@ func (g *Collector) Unseal(ctx context.Context, addr string, shares []kms.Sensit
 	}
 	if len(sealed)+len(unsealed) < own.Members {
 		g.Say("The shares are being relayed to nodes that could not be checked: see 'lockstep status'.")
+		return false
 	}
 	return len(sealed) == 0 && len(unsealed) > 0
 }
