@@ -88,7 +88,7 @@ func printOtherBackups(ctx context.Context, w io.Writer, p store.Store, file str
 	lost, err := backup.Unmerged(ctx, p, chosen, files)
 	if len(lost) > 0 {
 		fmt.Fprint(w, "Warning: the selected backup may lack keys from before or after a revert of the\n"+
-			"nodes. If you restore it, run these commands before 'release':\n")
+			"nodes. If you restore the selected backup, run this before 'release':\n")
 	}
 	for _, n := range lost {
 		fmt.Fprintf(w, "  lockstep operator snapshot merge %s\n", path(n))
