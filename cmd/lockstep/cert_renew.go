@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -45,7 +46,7 @@ replace the CA and its key, see 'lockstep cert ca --beside'.`,
 			renewed := make([][]byte, len(files))
 			// Renew all certificates before writing any, so that an error leaves the files unchanged.
 			for i, file := range files {
-				c, err := renew(ca, file, o.hosts, v)
+				c, err := renew(cmd.ErrOrStderr(), ca, file, o.hosts, v)
 				if err != nil {
 					return fmt.Errorf("%s: %w", file, err)
 				}
@@ -82,7 +83,8 @@ func hostsOf(c *x509.Certificate) []string {
 	return hosts
 }
 
-func renew(ca *transport.CA, file string, hosts []string, v transport.Validity) (*x509.Certificate, error) {
+func renew(warnings io.Writer, ca *transport.CA, file string, hosts []string, v transport.Validity) (
+	*x509.Certificate, error) {
 	old, err := readCertificate(file)
 	if err != nil {
 		return nil, err
@@ -93,7 +95,12 @@ func renew(ca *transport.CA, file string, hosts []string, v transport.Validity) 
 	if err := transport.AddHosts(old, hosts); err != nil {
 		return nil, err
 	}
-	return ca.Renew(old, v)
+	c, err := ca.Renew(old, v)
+	if err == nil && !old.IsCA && !bytes.Equal(old.AuthorityKeyId, c.AuthorityKeyId) {
+		fmt.Fprintf(warnings, "Warning: %s was issued by another CA.\nNodes and clients that trust only that CA "+
+			"will reject the new certificate.\nIf this is a mistake, renew it again with the right --ca.\n", file)
+	}
+	return c, err
 }
 
 // readCertificate returns the first certificate in a file, which is the leaf. It rejects a file that also contains a

@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -28,5 +29,20 @@ func TestRenewalWritesInPlace(t *testing.T) {
 	mustSucceed(t, os.Remove("a.pem.old"), os.Mkdir("a.pem.old", 0o700))
 	if code, _, _ := lockstep(t, nil, "", "cert", "renew", "a.pem"); code == 0 || filesBelow(t)["a.pem"] != old {
 		t.Error("a certificate was overwritten although it could not be saved")
+	}
+}
+
+func TestRenewalWarnsOfAnotherCA(t *testing.T) {
+	other := t.TempDir()
+	for _, dir := range []string{other, t.TempDir()} {
+		t.Chdir(dir)
+		outputOf(t, nil, "", "cert", "ca")
+	}
+	outputOf(t, nil, "", "cert", "node", "a")
+	for _, ca := range []string{".", other} {
+		code, _, said := lockstep(t, nil, "", "cert", "renew", "a.pem", "--ca", ca)
+		if code != 0 || strings.Contains(said, "another CA") != (ca == other) {
+			t.Errorf("--ca %s: status %d, %q", ca, code, said)
+		}
 	}
 }
