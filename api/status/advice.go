@@ -38,6 +38,8 @@ var Advice = map[string]string{
 	"wrong_host": "if this is the node's new address, run 'lockstep cert renew FILE --ca DIR --host {}' on its API " +
 		"certificate (api.pem), and install the file. Update api_addr, peers and any listen address in each " +
 		"node's configuration, and restart the nodes whose configuration changed",
+	"unknown_ca": "the node is running, but its API certificate is from a CA that you do not trust. Check " +
+		"LOCKSTEP_CACERT, or renew the certificate with the right CA: 'lockstep cert renew FILE --ca DIR'",
 	"sealed":    "submit the threshold number of key shares: 'lockstep operator unseal --cluster'",
 	"told":      "follow the advice in the node's message; its log has the details",
 	"behind":    "wait for the node to catch up; if it does not, check its disk and network",

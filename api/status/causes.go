@@ -28,6 +28,7 @@ var causes = []cause{
 	// While a node cannot be queried or cannot write, a failover would be premature.
 	{topic: "wrong_host"},
 	{topic: "expired"},
+	{topic: "unknown_ca"},
 	{"disk", []string{"space"}, []string{"no_quorum", "no_lease", "unheard", "bearing", "behind", "disconnected"}},
 	{"audit_blocked", []string{"space"}, auditSymptoms},
 	{"digest_split", []string{"told:digest_split"}, []string{"no_quorum"}},

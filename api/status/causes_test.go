@@ -27,6 +27,8 @@ func clusterOf(states string, site *kms.Site) *Report {
 			n.Health, n.Error = nil, "refused"
 		case "moved":
 			n.Health, n.Error = nil, "x509: certificate is valid for old, not "+h.Name
+		case "untrusted":
+			n.Health, n.Error = nil, "x509: certificate signed by unknown authority"
 		case "sole":
 			h.Members, h.Voters = 1, 1
 			fallthrough
@@ -78,6 +80,7 @@ func TestAnIncidentIsOneCause(t *testing.T) {
 		{nodes: "up up down", command: "operator unseal --cluster", says: "operator remove c'"},
 		{nodes: "up up empty", command: "operator unseal --cluster", says: "joins"},
 		{nodes: "up up moved", command: "cert renew FILE --ca DIR --host c", says: "peers"},
+		{nodes: "up up untrusted", command: "cert renew FILE --ca DIR", says: "LOCKSTEP_CACERT"},
 		{nodes: "sealed down down", command: "operator failover --unseal", says: "https://b, https://c, and wait"},
 		{nodes: "no_quorum empty down", command: "operator failover --unseal", says: "https://c, and wait"},
 		{nodes: "no_quorum empty empty", command: "operator failover --unseal", says: "b, c started without data"},

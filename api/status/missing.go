@@ -95,6 +95,8 @@ func (r *Report) judgeUnreachable(n *Reported) {
 		r.setLastTopic("expired")
 	case err == nil && (says("certificate is valid for") || says("any IP SANs") || says("not valid for any names")):
 		r.replaceLastAdvice("wrong_host", u.Hostname())
+	case says("signed by unknown authority"):
+		r.replaceLastAdvice("unknown_ca")
 	case !r.hasLeader(), r.mostNodesUnreachable(), r.mayMissSite():
 		r.replaceLastAdvice("needed")
 		if c := r.census(); c.members > 0 && len(c.current) >= c.members { // Every member has responded.
