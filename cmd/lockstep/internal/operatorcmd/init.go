@@ -52,6 +52,11 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 			if err != nil {
 				return err
 			}
+			if h, err := c.Health(cmd.Context()); err == nil && h.Backup != nil && h.Backup.Found > 0 {
+				a.Say("Warning: the backup destination has backups of an earlier cluster, and a new cluster has " +
+					"none of their keys. To get those back, do not use this cluster: see 'lockstep operator " +
+					"snapshot restore --help'. Otherwise, give the new cluster its own backup.to.")
+			}
 			answer, err := a.initialize(cmd.Context(), c, r)
 			if err != nil {
 				return err
