@@ -35,6 +35,7 @@ func TestIncidents(t *testing.T) {
 		{"the addresses change", addressesChange},
 		{"a secret is destroyed by mistake", secretIsDestroyed},
 		{"all machines are reverted", allAreReverted},
+		{"all machines are reverted, and then lost", revertedThenLost},
 		{"a share holder leaves", holderLeaves},
 		{"all disks are lost", allDisksAreLost},
 		{"the backup destination is gone", destinationIsGone},
@@ -179,13 +180,42 @@ func secretIsDestroyed(in *incident) {
 }
 
 func allAreReverted(in *incident) {
+	lost := revertAll(in)
+	for range 50 { // The cluster overtakes the index of the backup.
+		in.addKey()
+	}
+	in.follow(in.followDoctor("operator snapshot merge"), "key enable", "KEY", lost)
+	in.checkBackupHasEveryKey()
+}
+
+func revertedThenLost(in *incident) {
+	lost := revertAll(in)
+	in.poll("a backup of the reverted cluster", func(context.Context) error {
+		if said, _ := in.run("operator snapshot verify " + in.backups); !strings.Contains(said, "snapshot merge") {
+			return notYet("%s", said)
+		}
+		return nil
+	})
+	in.c.Kill()
+	for _, n := range in.c.Nodes {
+		n.Wipe()
+	}
+	in.startAll()
+	_, last, _ := strings.Cut(in.followDoctor("operator snapshot restore "+in.backups), "Next,")
+	in.follow(last, "operator snapshot merge")
+	in.must("key enable " + lost)
+	in.followDoctor("operator snapshot release")
+}
+
+// revertAll returns a key that only a backup has.
+func revertAll(in *incident) (lost string) {
 	in.c.Stop()
 	for _, n := range in.c.Nodes {
 		copyTree(in.t, n.DataDir(), n.DataDir()+".snapshot")
 	}
 	in.startAll()
 	in.c.Unseal()
-	lost := in.addKey()
+	lost = in.addKey()
 	in.scheduleBackups(daily)
 	in.c.Kill()
 	for _, n := range in.c.Nodes {
@@ -194,11 +224,7 @@ func allAreReverted(in *incident) {
 	}
 	in.startAll()
 	in.followDoctor("operator unseal")
-	for range 50 { // The cluster overtakes the index of the backup.
-		in.addKey()
-	}
-	in.follow(in.followDoctor("operator snapshot merge"), "key enable", "KEY", lost)
-	in.checkBackupHasEveryKey()
+	return lost
 }
 
 func holderLeaves(in *incident) {

@@ -13,9 +13,11 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // newOperator starts a real node. Its operator has the key shares on standard input.
@@ -152,6 +154,21 @@ func TestNewerManualBackupIsNamed(t *testing.T) {
 		o.sees("operator snapshot "+verb+" "+dir, dir+"/monday, "+dir+"/friday", "cut.backup", "!older.backup")
 	}
 	o.sees("operator snapshot inspect "+dir, scheduled)
+	o.does(save + strings.Replace(scheduled, "aaaa", "bbbb", 1))
+	o.gets(1, "operator snapshot verify "+dir, "friday, monday")
+}
+
+func TestInitWarnsOfEarlierBackups(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	mustSucceed(t, os.WriteFile(filepath.Join(dir, "earlier.backup"), nil, 0o600))
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Uninitialized: true,
+		Config: func(_ int, c *config.Node) { c.Backup.Schedule, c.Backup.To = time.Hour, dir }})
+	wait.Until(t, "the node has found the backup", func() bool {
+		h, err := c.Nodes[0].Client().Health(t.Context())
+		return err == nil && h.Backup != nil && h.Backup.Found > 0
+	})
+	person{t, map[string]string{"LOCKSTEP_ADDR": c.Nodes[0].APIAddr}, ""}.sees("operator init", "earlier cluster")
 }
 
 func TestAdviceRecoversADestroyedSecret(t *testing.T) {

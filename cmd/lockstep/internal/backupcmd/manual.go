@@ -24,7 +24,11 @@ const manualSearchTime = 15 * time.Second
 // sayNewerBackups names the manual backups in a store that have later data than the chosen scheduled backup. Scripts
 // are told too, because such a file may have the only copy of a key.
 func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string, files []store.File,
-	chosen *archive.Manifest) {
+	name archive.Name) {
+	chosen, err := backup.ReadManifest(ctx, p, name.String())
+	if err != nil { // The caller reports a damaged backup.
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, manualSearchTime)
 	defer cancel()
 	newer := map[string]*archive.Manifest{}
@@ -46,7 +50,7 @@ func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string,
 	if len(newer) > 0 {
 		names := slices.Sorted(maps.Keys(newer))
 		slices.SortStableFunc(names, func(x, y string) int { return newer[y].Time().Compare(newer[x].Time()) })
-		fmt.Fprintf(a.Err, "Warning: skipped %s with newer data than the selected scheduled\nbackup. To use a manual "+
+		fmt.Fprintf(a.Err, "Warning: skipped %s with newer data than the newest scheduled\nbackup. To use a manual "+
 			"backup, specify its file. The newest comes first:\n  %s\n", text.Count(len(names), "manual backup"),
 			joinFirstFew(names))
 	}
@@ -55,16 +59,18 @@ func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string,
 	}
 }
 
-// sayOtherBackups follows the choice of a scheduled backup from a store. It names the backups whose keys that file may
-// lack or, if the file is unusable, the one to use instead.
-func (a commands) sayOtherBackups(ctx context.Context, at, file string, usable bool) {
+// describeOtherBackups follows the choice of a scheduled backup from a store. It names the backups whose keys that file
+// may lack or, if the file is unusable, the one to use instead.
+func (a commands) describeOtherBackups(ctx context.Context, at, file string, usable bool) string {
+	var said strings.Builder
 	p, err := store.At(at, a.Env)
 	if err == nil {
-		err = printOtherBackups(ctx, a.Err, p, file, usable)
+		err = printOtherBackups(ctx, &said, p, file, usable)
 	}
 	if err != nil {
-		a.Say("Could not compare the selected backup with the others: " + err.Error())
+		fmt.Fprintf(&said, "Could not compare the selected backup with the others:\n  %s\n", cli.OneLine(err))
 	}
+	return said.String()
 }
 
 func printOtherBackups(ctx context.Context, w io.Writer, p store.Store, file string, usable bool) error {
@@ -98,4 +104,19 @@ func printOtherBackups(ctx context.Context, w io.Writer, p store.Store, file str
 
 func compareStates(a, b *archive.Manifest) int {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Index, b.Index))
+}
+
+// mentionOtherFiles continues an error that lists scheduled backups.
+func mentionOtherFiles(files []store.File) string {
+	var others []string
+	for _, f := range files {
+		if _, scheduled := archive.ParseName(f.Name); !scheduled {
+			others = append(others, cli.Cell(text.ShellWord(f.Name)))
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return ". Manual backups may be newer, so compare these with 'lockstep operator snapshot inspect': " +
+		joinFirstFew(others)
 }

@@ -124,8 +124,8 @@ func newestBackupIn(ctx context.Context, p store.Store, at string, files []store
 		if all[0][0].Cluster != all[len(all)-1][0].Cluster {
 			whose = "several clusters"
 		}
-		return n, nil, fmt.Errorf("%s has backups of %s: specify the backup to use. The newest of each: %s",
-			at, whose, strings.Join(rivals, ", "))
+		return n, nil, fmt.Errorf("%s has backups of %s: specify the backup to use. The newest scheduled "+
+			"backup of each: %s", at, whose, strings.Join(rivals, ", ")+mentionOtherFiles(files))
 	}
 	if last := latest.lastByDate(now); last != n && hasLaterChange(ctx, p, last, n) {
 		notes = append(notes, revertWarning+store.Join(at, last.String()))

@@ -13,7 +13,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -29,7 +28,10 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 	}
 	f, s, err = readSnapshot(c, c.Size(), file, verify)
 	if verify && file != at && !errors.Is(err, archive.ErrLater) && (err != nil || !f.Manifest.IsLater()) {
-		a.sayOtherBackups(ctx, at, file, err == nil)
+		others := a.describeOtherBackups(ctx, at, file, err == nil)
+		if fmt.Fprint(a.Err, others); err == nil {
+			s.otherBackups = others
+		}
 	}
 	if err != nil {
 		return nil, nil, nil, errors.Join(err, c.Close())
@@ -130,9 +132,7 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 			fmt.Fprintln(a.Err, note)
 		}
 	}
-	if chosen, err := backup.ReadManifest(ctx, p, name.String()); err == nil { // The caller reports a damaged backup.
-		a.sayNewerBackups(ctx, p, at, files, chosen)
-	}
+	a.sayNewerBackups(ctx, p, at, files, name)
 	c, err = p.Open(ctx, name.String())
 	return c, store.Join(at, name.String()), err
 }

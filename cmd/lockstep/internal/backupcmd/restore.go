@@ -88,6 +88,9 @@ setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 			unsealed := answer.Restored && g.Unseal(cmd.Context(), meta.Addr, r.KeyShares)
 			err = a.Print(cli.WithAwaited(answer, meta),
 				func(w io.Writer) { printRestoreResult(w, answer, meta, unsealed) })
+			if answer.Restored && s.otherBackups != "" { // The restored cluster will not remind anyone.
+				fmt.Fprint(a.Err, "\n"+s.otherBackups)
+			}
 			if err == nil && !answer.Restored && answer.Unreadable > 0 {
 				return fmt.Errorf("%s in the backup cannot be decrypted: keep the earlier backups, and test them "+
 					"with --drill",

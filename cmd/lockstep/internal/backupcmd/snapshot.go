@@ -58,6 +58,8 @@ type backupSummary struct {
 	// SetID identifies the set of key shares that decrypts the backup. If a rekey made the set, this is its rekey_id.
 	SetID       string `json:"set_id"`
 	SharePrefix string `json:"share_prefix"` // common prefix of the shares in that set
+
+	otherBackups string // see describeOtherBackups
 }
 
 func (s *backupSummary) print(w io.Writer) {
