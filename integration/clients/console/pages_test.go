@@ -60,7 +60,7 @@ func TestEveryPage(t *testing.T) {
 	))(document.querySelector("time"))`)
 
 	b.click("Backups")
-	page("backups-none", "No schedule")
+	page("backups-none", "Needs attention", "No node has a backup schedule")
 
 	b.click("Keys")
 	page("keys", "5 keys", "Rotation in 9", "Deletion in 14 days")
