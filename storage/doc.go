@@ -42,7 +42,7 @@
 // Second, bbolt silently falls back to the previous transaction if the newest meta page is damaged. One risk remains:
 // bbolt looks for free pages again after a failed write. If reads then fail too, the process can crash.
 //
-// The bbolt library never shrinks its file, so the store does that itself while Raft is running. See shrink.go.
+// The bbolt library never shrinks its file, so LogStore.Rewrite replaces it while Raft is running.
 //
 // The package does not use raft.FileSnapshotStore, because its checksum does not cover the metadata.
 package storage

@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"math"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -256,23 +255,17 @@ func (l *LogStore) tick() {
 	}
 	if l.ticks++; l.ticks%probeTicks == 0 && !l.probing {
 		l.probing = true
-		go l.probeSpace(l.ticks%shrinkTicks == 0) // statfs may hang too, and must not block the watchdog.
+		go l.probeSpace() // statfs may hang too, and must not block the watchdog.
 	}
 }
 
-// probeSpace measures the free disk space and the unused bytes in the bolt file. The parameter hour is true once an
-// hour. probeSpace then also shrinks the file if much of it has stayed unused.
-func (l *LogStore) probeSpace(hour bool) {
+// probeSpace measures the free disk space.
+func (l *LogStore) probeSpace() {
 	free, err := l.options.Free(l.path)
-	idle := l.Stats().FreeAlloc
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.probing = false
 	l.noteSpace(free, err)
-	if l.minFreeBytes = min(l.minFreeBytes, idle); hour {
-		l.maybeShrink(l.minFreeBytes)
-		l.minFreeBytes = math.MaxInt
-	}
 }
 
 // signal wakes the notify goroutine without blocking.

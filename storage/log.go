@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -62,7 +61,6 @@ type LogOptions struct {
 	Logger   *slog.Logger // nil discards the log
 
 	noSync       bool              // skips fsync, for tests that restart many stores
-	shrinkAbove  int64             // file size above which the file may be shrunk; default defaultShrinkAbove
 	onShrinkStep func(what string) // test hook, called before each step of shrinking that writes to disk
 }
 
@@ -123,8 +121,6 @@ type LogStore struct {
 	tail          span
 	truncated     bool   // guarded by mu; the end of the log was truncated and is about to be rewritten
 	lowestWritten uint64 // guarded by mu; lowest index written since a running logCopy last checked
-	minFreeBytes  int    // guarded by mu; minimum bytes in free pages during the current hour
-	shrinking     bool   // guarded by mu
 	closed        bool   // guarded by mu
 	isReleased    bool   // guarded by mu
 }
@@ -155,7 +151,7 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 		return nil, failed(err)
 	}
 	l := &LogStore{
-		store: store, bolt: bolt, path: path, options: o, minFreeBytes: math.MaxInt, timer: time.NewTimer(defaultTick),
+		store: store, bolt: bolt, path: path, options: o, timer: time.NewTimer(defaultTick),
 		writeLock: make(chanLock, 1), released: make(chan struct{}), wake: make(chan struct{}, 1),
 		done: make(chan struct{}),
 	}
@@ -200,9 +196,6 @@ func setDefaults(o *LogOptions) {
 	}
 	if o.Free == nil {
 		o.Free = freeSpace
-	}
-	if o.shrinkAbove == 0 {
-		o.shrinkAbove = defaultShrinkAbove
 	}
 	if o.HangTicks == 0 {
 		o.HangTicks = defaultHangTicks

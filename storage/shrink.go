@@ -15,20 +15,17 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// bbolt never returns pages to the file system. A log that was once large, as after an import of many keys, would keep
-// its file size forever. If most of the file has been free for a whole hour, the log is copied into a new file while
-// Raft continues to write. Entries that changed in the meantime are copied again until few remain. The rest is copied
-// with writes blocked. The new file is then renamed over the old one, and the directory is synced before the next
-// write.
+// bbolt neither overwrites the pages of deleted entries nor returns them to the file system. Rewrite therefore copies
+// the log into a new file while Raft continues to write. Entries that changed in the meantime are copied again until
+// few remain. The rest is copied with writes blocked. The new file is then renamed over the old one, and the directory
+// is synced before the next write.
 //
 // Whenever the process ends, the log's name therefore refers to a file with all acknowledged data. A failure before the
 // rename does not harm the log. A failure after the rename counts as a failed write and stops the store, because it is
 // then unknown which of the two files would survive a power loss.
 
 const (
-	copySuffix         = ".copy-" // followed by a random number
-	defaultShrinkAbove = 64 << 20
-	shrinkTicks        = 60 * 60 * 10 // an hour
+	copySuffix = ".copy-" // followed by a random number
 
 	copyEntries = 1024    // entries per copy step
 	copyBytes   = 4 << 20 // bytes per copy step, exceeded by at most one entry
@@ -48,27 +45,20 @@ func removeCopies(path string) error {
 	return err
 }
 
-// maybeShrink starts shrinking the file in the background if more than half of it is unused. The parameter idle is the
-// number of unused bytes. The caller holds mu.
-func (l *LogStore) maybeShrink(idle int) {
-	if l.shrinking || l.closed || l.failedErr != nil || l.lowSpaceErr != nil {
-		return
+// Rewrite replaces the log's file with one that has nothing of the entries that were deleted before the call. It must
+// not run concurrently with itself or with Close. Release ends it early.
+func (l *LogStore) Rewrite() error {
+	if err := l.Trouble(); err != nil {
+		return err
 	}
-	l.shrinking = true
-	go func() {
-		info, err := os.Stat(l.path)
-		if err == nil && info.Size() > l.options.shrinkAbove && int64(idle) > info.Size()/2 {
-			if err = l.checkSpaceForCopy(2 * (info.Size() - int64(idle))); err == nil {
-				err = l.shrink()
-			}
-		}
-		if err != nil {
-			l.options.Logger.Warn("the raft log's file could not be shrunk; retrying in an hour", "error", err)
-		}
-		l.mu.Lock()
-		l.shrinking = false
-		l.mu.Unlock()
-	}()
+	info, err := os.Stat(l.path)
+	if err != nil {
+		return err
+	}
+	if err := l.checkSpaceForCopy(2 * (info.Size() - int64(l.Stats().FreeAlloc))); err != nil {
+		return err
+	}
+	return l.shrink()
 }
 
 // checkSpaceForCopy returns an error if a copy of the given size would bring the free space close to LowWater.
@@ -141,7 +131,7 @@ func (l *LogStore) shrink() error {
 	}
 	after, err := os.Stat(l.path)
 	if err == nil {
-		l.options.Logger.Info("the raft log's file was shrunk", "bytes", after.Size(), "before", before.Size())
+		l.options.Logger.Debug("the raft log's file was rewritten", "bytes", after.Size(), "before", before.Size())
 	}
 	return errors.Join(err, recoverBolt(old.Close))
 }
@@ -168,7 +158,7 @@ func (c *logCopy) catchUp() error {
 			return err
 		}
 		select {
-		case <-l.done:
+		case <-l.released:
 			return ErrClosed
 		case <-time.After(copyPause):
 		}

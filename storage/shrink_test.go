@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -65,7 +62,7 @@ func (g *grown) set(value string) {
 func grow(t *testing.T, change func(*LogOptions)) *grown {
 	t.Helper()
 	g := &grown{t: t, dir: t.TempDir(), model: raft.NewInmemStore(), next: 1}
-	o := LogOptions{Ticks: make(chan time.Time), shrinkAbove: 1 << 20}
+	o := LogOptions{Ticks: make(chan time.Time)}
 	if change != nil {
 		change(&o)
 	}
@@ -311,33 +308,25 @@ func TestShrinkingFails(t *testing.T) {
 	}
 }
 
-// The file shrinks once its pages have been free for an hour. Pages that a snapshot has just freed do not count.
-func TestShrinkingBegins(t *testing.T) {
-	ticks := make(chan time.Time)
-	g := grow(t, func(o *LogOptions) { o.Ticks = ticks })
+func TestRewriteLeavesNothingOfDeletedEntries(t *testing.T) {
+	g := grow(t, nil)
+	material := bytes.Repeat([]byte("deleted "), 1000)
+	entry := entries(g.next, g.next)[0]
+	entry.Data = material
+	must(t, g.StoreLog(entry))
+	must(t, g.DeleteRange(g.next, g.next))
+	holds := func() bool {
+		content, err := os.ReadFile(g.path)
+		must(t, err)
+		return bytes.Contains(content, material[:64])
+	}
 	before := g.size()
-	settled := func() bool {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		return !g.probing && !g.shrinking
+	if !holds() {
+		t.Fatal("bbolt has overwritten the entry, so this test shows nothing")
 	}
-	hour := func() {
-		for range shrinkTicks - 1 {
-			ticks <- time.Time{}
-		}
-		wait.Until(t, "the last look at the disk has ended", settled) // Otherwise the next check is skipped.
-		ticks <- time.Time{}
+	if must(t, g.Rewrite()); holds() || g.size() > before/3 {
+		t.Errorf("the file has the entry (%t), and %d of %d bytes", holds(), g.size(), before)
 	}
-	g.mu.Lock()
-	g.minFreeBytes = 0 // as if the pages had just been in use
-	g.mu.Unlock()
-	hour()
-	wait.Until(t, "it was looked at", settled)
-	if g.size() != before {
-		t.Errorf("the file has %d bytes, and had %d", g.size(), before)
-	}
-	hour()
-	wait.Until(t, "the file is smaller", func() bool { return settled() && g.size() < before/3 })
 	must(t, g.compare(g.LogStore))
 }
 
@@ -369,23 +358,11 @@ func TestShrinkingDoesNotCopyADamagedValue(t *testing.T) {
 	}
 }
 
-func TestOnlyAFailedShrinkIsLogged(t *testing.T) {
+func TestRewriteLeavesRoomForTheLog(t *testing.T) {
 	const lowWater = 1 << 20
-	for free, fails := range map[uint64]bool{1 << 40: false, 2*lowWater - 1: true} {
-		synctest.Test(t, func(t *testing.T) {
-			var logged strings.Builder
-			l := openLog(t, t.TempDir(), LogOptions{Ticks: make(chan time.Time), LowWater: lowWater, shrinkAbove: 1,
-				Free:   func(string) (uint64, error) { return free, nil },
-				Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))})
-			synctest.Wait()
-			l.mu.Lock()
-			l.maybeShrink(1 << 30)
-			l.mu.Unlock()
-			synctest.Wait()
-			got := logged.String()
-			if l.shrinking || (got != "") != fails || strings.Contains(got, ErrDiskLow.Error()) != fails {
-				t.Errorf("with %d bytes free: shrinking %t, logged %q", free, l.shrinking, got)
-			}
-		})
+	l := openLog(t, t.TempDir(), LogOptions{Ticks: make(chan time.Time), LowWater: lowWater,
+		Free: func(string) (uint64, error) { return 2 * lowWater, nil }})
+	if err := l.Rewrite(); !errors.Is(err, ErrDiskLow) {
+		t.Error(err)
 	}
 }

@@ -249,6 +249,17 @@ func (s *SnapshotStore) Peek(visit func(state io.Reader) error) error {
 	return nil
 }
 
+// OldestIndex returns the lowest log index among the snapshot files, damaged ones included, or 0 if there is none.
+func (s *SnapshotStore) OldestIndex() (oldest uint64, err error) {
+	ids, err := snapshotIDs(s.dir)
+	for _, id := range ids {
+		if index := parseSnapshotID(id)[1]; index > 0 && (oldest == 0 || index < oldest) {
+			oldest = index
+		}
+	}
+	return oldest, err
+}
+
 func (s *SnapshotStore) path(id string) string { return filepath.Join(s.dir, id+snapshotSuffix) }
 
 // reap keeps the newest snapshots, up to s.retain, and removes the rest. It also removes the damaged snapshots that the
