@@ -77,11 +77,15 @@ func (s *state) commit(t *Txn, stamp int64) Outcome {
 	}
 	var refs []Ref
 	if len(t.Writes) > 0 {
-		refs = make([]Ref, len(t.Writes))
+		refs = make([]Ref, 0, len(t.Writes))
 	}
 	for i := range t.Writes {
 		w := &t.Writes[i]
-		refs[i] = Ref{w.Kind, w.ID}
+		if e := s.reencrypted(w); e != nil { // No subscriber needs to hear of it.
+			s.setEntry(w.Kind, w.ID, e)
+			continue
+		}
+		refs = append(refs, Ref{w.Kind, w.ID})
 		s.write(w)
 	}
 	s.remember(&memo{id: t.ID, request: t.Request, index: s.index, stamp: s.logTime, long: t.Long, refs: refs})
@@ -118,6 +122,9 @@ func (s *state) checkApplicable(t *Txn) (Status, string) {
 	}
 	for i := range t.Writes {
 		w := &t.Writes[i]
+		if s.reencrypted(w) != nil {
+			continue
+		}
 		if e, ok := s.records[w.Kind].Get(w.ID); ok && w.Revision <= e.revision {
 			return Stale, fmt.Sprintf("%v is at revision %d, written %d", Ref{w.Kind, w.ID}, e.revision, w.Revision)
 		}

@@ -102,6 +102,10 @@ func checkRecord(kind Kind, id ID, revision uint64, term uint32, body []byte, sc
 	case KindLevel:
 		return checkLevel(id)
 	case KindRestore:
+		if id == DiscardID {
+			_, err := decodeDiscard(body)
+			return err
+		}
 		return checkSwitch(id, body)
 	case KindOldestTerm:
 		return checkOldestTerm(id, body)

@@ -26,7 +26,8 @@ func (v *View) Continues(old *View) error {
 			switch {
 			case Kind(kind) == KindAncestor: // These are copies, which are removed without tombstones.
 			case there && (now.revision > e.revision || now.revision == e.revision && now.data == e.data):
-			case there && now.revision == e.revision && e.deleted() && now.deleted() && now.body() == bareBody:
+			case there && now.revision == e.revision && e.deleted() && now.deleted() &&
+				(now.body() == bareBody || now.term() > e.term()):
 				// The tombstone of a record that was still alive had a revision above the old floor.
 			case !there && v.t.marked[kind] >= e.revision &&
 				(e.deleted() || v.t.marked[kind] > old.t.floor(Kind(kind))):

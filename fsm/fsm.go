@@ -41,7 +41,8 @@ type FSM struct {
 
 	lastTerm, lastEpoch uint64 // of the last command; owned by Raft's apply goroutine
 
-	view atomic.Pointer[View] // written under mu
+	view             atomic.Pointer[View] // written under mu
+	unusedSealConfig atomic.Uint64        // see LastUnusedSealConfig
 
 	mu      sync.Mutex
 	err     error   // the error that stopped the state machine; guarded by mu
@@ -142,6 +143,8 @@ func (f *FSM) apply(index uint64, data []byte) (any, error) {
 			if f.applied != nil {
 				f.applied(t)
 			}
+		} else if t.writesSealConfig() {
+			f.unusedSealConfig.Store(index)
 		}
 	}
 	return outcomes, nil

@@ -82,9 +82,9 @@ func (t *tables) sealedBefore(term uint32) (live, deleted uint64) {
 	return count(t.recordsByTerm), count(t.tombstonesByTerm)
 }
 
-// AscendBefore calls visit for every live record that is encrypted under a keyring term older than the given one. It
-// stops when visit returns false. It goes in order of kind and id, and starts at the given Ref, inclusive. The zero Ref
-// means the beginning. Other records are skipped without being copied.
+// AscendBefore calls visit for every record and tombstone that is encrypted under a keyring term older than the given
+// one. It stops when visit returns false. It goes in order of kind and id, and starts at the given Ref, inclusive. The
+// zero Ref means the beginning. Other records are skipped without being copied.
 func (v *View) AscendBefore(term uint32, from Ref, visit func(Ref, Record) bool) {
 	going := true
 	for kind := max(from.Kind, 1); kind.valid() && going; kind++ {
@@ -92,7 +92,7 @@ func (v *View) AscendBefore(term uint32, from Ref, visit func(Ref, Record) bool)
 			from.ID = ""
 		}
 		v.t.records[kind].Ascend(from.ID, func(id ID, e *entry) bool {
-			if t := e.term(); t > 0 && t < term && !e.deleted() {
+			if t := e.term(); t > 0 && t < term {
 				going = visit(Ref{kind, id}, e.record())
 			}
 			return going

@@ -23,6 +23,9 @@ const (
 // bareBody stands for the body that a tombstone has lost, because no record is empty.
 const bareBody = "\x00"
 
+// BareBody is the body of a write that re-encrypts a tombstone without a body.
+const BareBody = bareBody
+
 // Bare reports whether the record is a tombstone without a body.
 func (r Record) Bare() bool { return r.Deleted && string(r.Body) == bareBody }
 

@@ -62,6 +62,7 @@ var Table = []*Feature{
 	LargePlaintexts,
 	RotationQuota,
 	BackupMarks,
+	Discards,
 }
 
 // These are the features of level 2.
@@ -301,3 +302,7 @@ var RotationQuota = &Feature{Name: "Separate AWS rotation quotas", Level: 6,
 
 // BackupMarks is the record of the backups that are ahead of the cluster, and of those that were merged.
 var BackupMarks = &Feature{Name: "Replicated backup marks", Level: 6, Schemas: []string{"fsm.KindRestore for backups"}}
+
+// Discards are the rekeys that drop the old keyring at once.
+var Discards = &Feature{Name: "Rekeys that discard the old keyring", Level: fsm.DiscardLevel,
+	Schemas: []string{"fsm.Discard", "fsm tombstones that are re-encrypted"}}
