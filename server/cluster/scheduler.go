@@ -7,6 +7,9 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
+// urgentInterval replaces Timing.Schedule while backups wait for the jobs to discard an old keyring.
+const urgentInterval = time.Second
+
 // job is a function that the leader runs periodically.
 type job struct {
 	name string
@@ -23,9 +26,12 @@ func (n *Node) Schedule(name string, run func(ctx context.Context) error) {
 
 // runJobs starts the scheduled jobs if they are due and mayRunJobs allows it.
 func (n *Node) runJobs(g *leadership) {
-	now := n.clock.Boot()
+	now, interval := n.clock.Boot(), n.timing.Schedule
+	if v := n.fsm.View(); v.Discard().HoldsBackups(v.LogTime()) {
+		interval = min(interval, urgentInterval)
+	}
 	g.mu.Lock()
-	due := now-g.lastScheduledRun >= n.timing.Schedule
+	due := now-g.lastScheduledRun >= interval
 	if due {
 		g.lastScheduledRun = now
 	}

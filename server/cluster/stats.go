@@ -60,6 +60,9 @@ func (n *Node) Stats() Stats {
 // OldestTimes returns the timestamps, in Unix ms, of the oldest command in this node's log and of its oldest snapshot.
 func (n *Node) OldestTimes() (log, snapshots int64, err error) { return n.raft.OldestTimes() }
 
+// ErasedDiscard is consensus.Node.ErasedDiscard.
+func (n *Node) ErasedDiscard() int64 { return n.raft.ErasedDiscard() }
+
 func (n *Node) countMembers(s *Stats) {
 	g := n.leadership.Load()
 	if g != nil {

@@ -133,6 +133,7 @@ func (s *ownSnapshot) Release() {
 			s.n.backlog.markSnapshotLost()
 		}
 		err = s.n.trim(kept, s.sizes)
+		s.n.eraser.signal()
 	}
 	if err != nil {
 		s.n.log.Warn("old log entries could not be deleted; retrying after the next snapshot", "error", err)

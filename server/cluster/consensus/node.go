@@ -83,6 +83,7 @@ type Node struct {
 	netTransport *raft.NetworkTransport
 	backlog      backlog
 	retention    retention
+	eraser       eraser
 	sizes        entrySizes // used only by the goroutine that applies entries
 
 	trouble       atomic.Pointer[error] // why the log cannot be written; nil if it can
@@ -132,6 +133,9 @@ func (n *Node) start() (err error) {
 	if err == nil {
 		err = checkRecovery(n.cfg.Dir, n.store, snapshots)
 	}
+	if err == nil {
+		err = n.eraser.open(n.store)
+	}
 	n.snapshots = snapshots
 	if err != nil {
 		return errors.Join(err, n.store.Close())
@@ -159,6 +163,7 @@ func (n *Node) start() (err error) {
 	n.RegisterObserver(raft.NewObserver(nil, false, n.observe))
 	close(n.running)
 	go n.snapshotWhenDue()
+	go n.eraseWhenDue()
 	return nil
 }
 
@@ -209,6 +214,7 @@ func (n *Node) Close() error {
 	stopped := make(chan error, 1)
 	go func() {
 		err := stopping.Error()
+		<-n.eraser.stopped
 		n.progress.noteApplied(n.fsm.View().Index())
 		if n.store.Trouble() == nil {
 			err = errors.Join(err, n.progress.save(context.Background()))

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,12 +11,17 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// OldestTimes returns the timestamps, in Unix ms, of the oldest command in this node's log and of its oldest snapshot.
-// A value is 0 if there is no such data. Records that were deleted after these times may still be on disk. Free pages
-// in the log file are not considered.
+// OldestTimes returns the timestamps, in Unix ms, of the oldest command in this node's log file, free pages included,
+// and of its oldest snapshot. A value is 0 if there is no such data. Records that were deleted after these times may
+// still be on disk.
 func (n *Node) OldestTimes() (log, snapshots int64, err error) {
 	if log, err = n.oldestLogTime(); err != nil {
 		return 0, 0, err
+	}
+	if since := n.eraser.last.Load().Since; since != 0 {
+		log = min(cmp.Or(log, since), since)
+	} else if freed, err := n.hasFreedPages(); freed || err != nil {
+		return 0, 0, cmp.Or(err, errors.New("the log's file has not been rewritten since its first compaction"))
 	}
 	err = n.snapshots.Peek(func(state io.Reader) error {
 		at, err := fsm.SnapshotTime(state)

@@ -31,6 +31,7 @@ func (s raftFSM) Restore(from io.ReadCloser) error {
 			s.n.dropSuperseded(end)
 		}
 	}
+	s.n.eraser.signal()
 	return nil
 }
 
@@ -79,5 +80,8 @@ func (s raftFSM) ApplyBatch(logs []*raft.Log) []any {
 		bytes += s.n.backlog.snapshotSize.Load()
 	}
 	s.n.backlog.add(bytes)
+	if s.n.keepsDiscardedKeys() {
+		s.n.eraser.signal()
+	}
 	return answers
 }
