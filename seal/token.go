@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // A token has this layout, with big-endian numbers:
@@ -33,17 +34,25 @@ const (
 // presented any number of times, so any such limits must be part of its plaintext. After Wipe, the error is
 // kms.CodeSealed.
 func (b *Barrier) SealToken(purpose string, aad, plaintext []byte) ([]byte, error) {
+	return b.SealTokenUnder(b.Term(), purpose, aad, plaintext)
+}
+
+// SealTokenUnder is like SealToken, with the keyring key of the given term. If that key has been retired, the error is
+// kms.CodeUnavailable.
+func (b *Barrier) SealTokenUnder(term uint32, purpose string, aad, plaintext []byte) ([]byte, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	if b.current == nil {
 		return nil, errSealed()
 	}
+	key := b.current.keysByTerm[term]
+	if key == nil {
+		return nil, kms.Errorf(kms.CodeUnavailable, "A rekey has just replaced the cluster's internal keys; try again.")
+	}
 	token := make([]byte, 0, TokenOverhead+len(plaintext))
-	token = binary.BigEndian.AppendUint32(append(token, tokenVersion), b.current.activeTerm)
+	token = binary.BigEndian.AppendUint32(append(token, tokenVersion), term)
 	info := tokenInfo(token, purpose)
-	token, err := aead.Seal(token, b.current.keysByTerm[b.current.activeTerm], labelToken, info,
-		b.tokenAAD(purpose, aad),
-		plaintext)
+	token, err := aead.Seal(token, key, labelToken, info, b.tokenAAD(purpose, aad), plaintext)
 	if err != nil {
 		return nil, fmt.Errorf("seal: token: %w", err)
 	}

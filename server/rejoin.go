@@ -84,6 +84,7 @@ func (n *node) OpenPrevious(ctx context.Context, file string) (*ceremony.Snapsho
 // Copies implements gate.Cluster.
 func (n *node) Copies() ceremony.Copies {
 	c := n.Keeper.Copies()
+	c.Erased = n.cluster.ErasedDiscard()
 	var err error
 	if c.Former, err = n.rejoins.FormerStates(); err != nil {
 		n.log.Warn("the data that this node saved before rejoins cannot be listed", "error", err)

@@ -52,6 +52,9 @@ type (
 		SharesOnly bool     `json:"shares_only,omitempty"` // whether a rekey keeps the root key and the keyring
 		Recipients []string `json:"recipients,omitempty"`  // the public keys of the new shares' holders, for a rekey
 
+		// whether finishing a rekey discards the old keyring
+		DiscardOldKeyring bool `json:"discard_old_keyring,omitempty"`
+
 		// KeyID is the key whose policy is to be reset. An alias name is looked up in the operator account.
 		KeyID string `json:"key_id,omitempty"`
 		// Region is the region of the key whose policy is to be reset. The default is the first region that the cluster
@@ -154,6 +157,13 @@ func RekeyTerms(threshold, shares int, sharesOnly bool, recipients []string) Ter
 func FinishTerms(p *PendingRekey) Terms {
 	set := shareSetTerms(p.Threshold, p.Shares, p.SharesOnly, p.Recipients)
 	return Terms{KindRekeyFinish, append([]Term{{"rekey", p.RekeyID}}, set...)}
+}
+
+// DiscardTerms is like FinishTerms, for a rekey that also discards the old keyring.
+func DiscardTerms(p *PendingRekey) Terms {
+	t := FinishTerms(p)
+	t.List = append(t.List, Term{"old keyring", "is discarded: all sessions and tokens end"})
+	return t
 }
 
 func shareSetTerms(threshold, shares int, sharesOnly bool, recipients []string) []Term {

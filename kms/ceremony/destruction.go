@@ -112,4 +112,7 @@ type Copies struct {
 
 	Previous []PreviousState `cbor:"7,keyasint,omitempty"` // backups saved before restores, oldest first
 	Former   []FormerState   `cbor:"8,keyasint,omitempty"`
+
+	// when the last discarding of an old keyring began that this node has completed for its own files
+	Erased int64 `cbor:"9,keyasint,omitempty"`
 }

@@ -33,6 +33,8 @@ type (
 	// KeySharesRequest carries key shares from the new set that the pending rekey created.
 	KeySharesRequest struct {
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
+		// Only for finishing a rekey: end all sessions and tokens, and remove the old keyring from every node.
+		DiscardOldKeyring bool `json:"discard_old_keyring,omitempty" is:"noted"`
 	}
 
 	// RekeyStatusAnswer describes the current set of key shares and any pending set that will replace it.
@@ -41,6 +43,9 @@ type (
 		Shares    int           `json:"shares"`
 		Pending   *PendingRekey `json:"pending,omitempty"`  // the rekey in progress; absent if there is none
 		OldKeys   *OldKeys      `json:"old_keys,omitempty"` // the keys that a rekey replaced; absent if none remain
+
+		// the last rekey that discarded the old keyring; absent if there was none
+		Discard *DiscardStatus `json:"discard,omitempty"`
 
 		// the key shares submitted so far for starting or finishing a rekey
 		Collections []Collection `json:"collections,omitempty"`
@@ -52,6 +57,17 @@ type (
 		Records uint64    `json:"records"`
 		Of      uint64    `json:"of"`    // the total number of encrypted records
 		Until   time.Time `json:"until"` // when the old keys are removed, provided that no record still needs them
+	}
+
+	// DiscardStatus is the progress of discarding the old keyring. Until it is dropped, OldKeys counts the records.
+	DiscardStatus struct {
+		BeganAt   time.Time  `json:"began_at"`
+		DroppedAt *time.Time `json:"dropped_at,omitempty"` // when the cluster dropped the old keyring
+		// the nodes whose files may still hold the old keyring, including those that are sealed or do not respond
+		WaitingFor []string `json:"waiting_for,omitempty"`
+		Done       bool     `json:"done"` // whether no node has the old keyring in its log or snapshots
+		// whether backups may have resumed too early, so that the new shares open backups that hold the old keyring
+		Overdue bool `json:"overdue,omitempty"`
 	}
 
 	// PendingRekey is a new set of key shares that takes effect when the rekey is finished.

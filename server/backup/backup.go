@@ -11,6 +11,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -68,17 +69,40 @@ type Keeper struct {
 	merges    atomic.Uint64 // counts the merges that only this node's marks show
 }
 
-// SaveSnapshot implements gate.Cluster. The backup is streamed, and contains the node's state at the time when
-// streaming starts.
-func (k *Keeper) SaveSnapshot(userAgent string) *ceremony.SnapshotAnswer {
+// errDiscarding says that a backup would contain the keys that a rekey is discarding.
+var errDiscarding = errors.New("the old keyring is being discarded")
+
+// discardPatience is how long a manual backup waits for that.
+const discardPatience = 20 * time.Second
+
+// stateToBackUp returns the node's state, with errDiscarding if it must not be saved.
+func (k *Keeper) stateToBackUp() (*fsm.View, error) {
+	v := k.FSM.View()
+	if d := v.Discard(); d.Pending() && d.HoldsBackups(k.LogNow()) {
+		return v, errDiscarding
+	}
+	return v, nil
+}
+
+// SaveSnapshot implements gate.Cluster. The backup is streamed.
+func (k *Keeper) SaveSnapshot(ctx context.Context, userAgent string) (*ceremony.SnapshotAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, discardPatience)
+	defer cancel()
+	v, err := k.stateToBackUp()
+	for err != nil && k.FSM.Wait(ctx, v.Index()+1) == nil {
+		v, err = k.stateToBackUp()
+	}
+	if err != nil {
+		return nil, kms.Errorf(kms.CodeUnavailable, "A backup would contain the old keyring, which is being "+
+			"discarded. Try again when 'lockstep operator rekey status' shows that it is dropped.")
+	}
 	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
-		v := k.FSM.View()
 		if archive.NeedsWrapper(userAgent, v.Level()) {
 			return archive.WriteWrapped(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
 		}
 		_, err := archive.Write(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
 		return err
-	}}
+	}}, nil
 }
 
 // Copies implements gate.Cluster.
@@ -97,8 +121,10 @@ func (k *Keeper) Copies() ceremony.Copies {
 	return c
 }
 
-func (k *Keeper) Write(w io.Writer) (*archive.Manifest, error) {
-	return archive.Write(w, k.FSM.View(), time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
+func (k *Keeper) Write(w io.Writer) (*archive.Manifest, error) { return k.writeState(w, k.FSM.View()) }
+
+func (k *Keeper) writeState(w io.Writer, v *fsm.View) (*archive.Manifest, error) {
+	return archive.Write(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
 }
 
 // StageSnapshot implements gate.Cluster.

@@ -449,3 +449,30 @@ func FuzzMarks(f *testing.F) {
 		}
 	})
 }
+
+func TestBackupsWaitForADiscardedKeyring(t *testing.T) {
+	for _, dropped := range []bool{true, false} {
+		onSite(t, 6, func(c *site) {
+			discard := func(d fsm.Discard) { c.put(fsm.KindRestore, fsm.DiscardID, c.state.View().PutDiscard(d).Body) }
+			discard(fsm.Discard{Term: 2})
+			n := c.node("a", true, "")
+			c.after(58*time.Minute, n)
+			c.count(0)
+			if _, err := n.Keeper.SaveSnapshot(c.Context(), ""); err == nil {
+				c.Error("a manual backup does not wait")
+			}
+			if err := n.save(c.Context(), archive.Name{}); !errors.Is(err, errDiscarding) {
+				c.Errorf("a backup that was already due: %v", err)
+			}
+			if dropped {
+				discard(fsm.Discard{Term: 2, Dropped: time.Now().UnixMilli()})
+			} else {
+				pass(2 * time.Minute)
+			}
+			c.after(0, n)
+			c.count(1)
+			_, err := n.Keeper.SaveSnapshot(c.Context(), "")
+			c.must(err)
+		})
+	}
+}

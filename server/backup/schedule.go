@@ -105,7 +105,8 @@ func (s *Schedule) situation(own archive.Name) situation {
 	own.Made = own.Made.Truncate(s.Every)
 	at := situation{history: own, level: v.Level(), merges: s.Keeper.merges.Load(), givenUp: hasGivenUp(v)}
 	at.may, at.leads = s.MayBackUp()
-	at.may = at.may && !s.awaitsRelease()
+	_, held := s.Keeper.stateToBackUp()
+	at.may = at.may && !s.awaitsRelease() && held == nil
 	if all := s.Keeper.FSM.Pauses(); len(all) > 0 {
 		at.pause = all[len(all)-1]
 	}
@@ -435,6 +436,10 @@ func (s *Schedule) setNewest(own archive.Name, newest stored, lastLost bool) {
 // save makes a backup. The backup counts only after it has been read back and verified.
 func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	began := time.Now()
+	state, err := s.Keeper.stateToBackUp()
+	if err != nil {
+		return err
+	}
 	if err := s.Store.Sweep(ctx, func(file string) bool {
 		n, ok := archive.ParseName(file)
 		return ok && n.Cluster == own.Cluster && n.Node == own.Node
@@ -443,8 +448,8 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	}
 	var written *archive.Manifest
 	var bytes int64
-	err := s.Store.Put(ctx, own.String(), func(w io.Writer) (err error) {
-		written, err = s.Keeper.Write(w)
+	err = s.Store.Put(ctx, own.String(), func(w io.Writer) (err error) {
+		written, err = s.Keeper.writeState(w, state)
 		return err
 	}, func(r io.ReaderAt, size int64) error {
 		bytes = size
@@ -469,7 +474,7 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 // recordFailure records a failed attempt and delays the next attempt with exponential backoff. An attempt that ended
 // because the node was sealed or stopped does not count as a failure.
 func (s *Schedule) recordFailure(ctx context.Context, now time.Time, err error, scheduled bool) {
-	if ctx.Err() != nil || kms.CodeOf(err) == kms.CodeSealed {
+	if ctx.Err() != nil || kms.CodeOf(err) == kms.CodeSealed || errors.Is(err, errDiscarding) {
 		s.nextLook = now
 		return
 	}

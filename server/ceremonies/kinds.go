@@ -48,7 +48,7 @@ func rekeyTerms(s *submission) (ceremony.Terms, error) {
 }
 
 func finishTerms(s *submission) (ceremony.Terms, error) {
-	return ceremony.FinishTerms(s.pending), nil
+	return operator.FinishTerms(s.request, s.pending, s.q.DiscardOldKeyring)
 }
 
 func rootAccessKeyTerms(s *submission) (ceremony.Terms, error) {

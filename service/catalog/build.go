@@ -420,7 +420,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		b.publishedKinds = maps.Clone(b.kinds)
 	}
 	v := &View{snapshot: &snapshot{
-		session: b.session, state: state, changes: b.changes,
+		session: b.session, state: state, term: b.session.barrier.Term(), changes: b.changes,
 		tenants:     b.tenants.Copy(),
 		credentials: b.credentials.Copy(),
 		settings:    b.settings.Copy(),

@@ -49,6 +49,9 @@ func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, other
 				d.Term = v.Term()
 			}
 		}
+		if discard := v.Discard(); d.At < discard.Began { // Its tombstones may have been re-encrypted since.
+			d.Term = min(d.Term, discard.Term-1)
+		}
 		found = append(found, d)
 	}
 	return found, 0, nil

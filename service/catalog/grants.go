@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/seal"
 )
 
 // Grant returns a grant of a key. It returns ErrNotFound if there is no such grant, or CodeUnavailable if the grant's
@@ -187,12 +188,17 @@ func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
 
 // SealToken encrypts a token with seal.Barrier.SealToken and binds it to v.RestoreEpoch. A restore changes that
 // epoch, and so invalidates all earlier tokens. The restored state may know nothing of those tokens.
+//
+// It uses the view's keyring term, so that a session that a rekey ends cannot obtain a token under the new keys.
 func (v *View) SealToken(purpose string, aad, plaintext []byte) ([]byte, error) {
-	return v.session.barrier.SealToken(purpose, v.appendEpoch(aad), plaintext)
+	return v.session.barrier.SealTokenUnder(v.term, purpose, v.appendEpoch(aad), plaintext)
 }
 
 // OpenToken decrypts a token made by SealToken. See seal.Barrier.OpenToken.
 func (v *View) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
+	if v.HasRetiredTerm(token) {
+		return nil, seal.ErrOpen
+	}
 	return v.session.barrier.OpenToken(purpose, v.appendEpoch(aad), token)
 }
 

@@ -22,9 +22,14 @@ type Resealed struct {
 // The records' contents stay the same, with one exception: an audit anchor from before a restore loses its position in
 // the audit trail. That position is outdated. Only the record's timestamp shows this, and rewriting the record changes
 // the timestamp.
+//
+// While the old keyring is being discarded, Reseal also re-encrypts tombstones, and deletes the old stored tokens.
 func (v *View) Reseal(from fsm.Ref, maxRecords, maxBytes int) (all Resealed, err error) {
-	b, size := v.session.barrier, 0
+	b, size, discarding := v.session.barrier, 0, v.Discard().Pending()
 	v.state.AscendBefore(b.Term(), from, func(ref fsm.Ref, r fsm.Record) bool {
+		if r.Deleted && !discarding {
+			return true
+		}
 		if len(all.Writes) == maxRecords || size >= maxBytes {
 			all.Next = ref
 			return false
@@ -46,6 +51,12 @@ func (v *View) Reseal(from fsm.Ref, maxRecords, maxBytes int) (all Resealed, err
 }
 
 func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
+	if r.Deleted {
+		return v.resealTombstone(ref, r)
+	}
+	if ref.Kind == fsm.KindStoredToken && v.isDiscarded(r.Term) {
+		return v.Delete(ref, &kms.StoredToken{Schema: 1})
+	}
 	if ref.Kind == fsm.KindAuditAnchor {
 		a, err := v.openAnchor(ref, r)
 		if err != nil {
@@ -63,11 +74,14 @@ func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 }
 
 // SealedRecords returns the number of live encrypted records, and how many of them are encrypted under keys that a
-// rekey has replaced.
+// rekey has replaced. While the old keyring is being discarded, tombstones count too.
 func (v *View) SealedRecords() (all, old uint64) {
 	v.ReadUnguarded("the counts of records by keyring term")
-	all, _ = v.state.SealedBefore(math.MaxUint32)
-	old, _ = v.state.SealedBefore(v.session.barrier.Term())
+	all, deleted := v.state.SealedBefore(math.MaxUint32)
+	old, oldDeleted := v.state.SealedBefore(v.session.barrier.Term())
+	if v.Discard().Pending() {
+		return all + deleted, old + oldDeleted
+	}
 	return all, old
 }
 
@@ -87,6 +101,9 @@ func (v *View) TermsEnd() (end int64, unused bool) {
 		replaced = ended[len(ended)-1].Until
 	}
 	live, deleted := v.state.SealedBefore(b.Term())
+	if d := v.Discard(); d.Pending() {
+		return d.Began, live+deleted == 0
+	}
 	if deleted > 0 {
 		return replaced + fsm.TombstoneAge, false
 	}
@@ -111,8 +128,12 @@ func (v *View) RetireTerms() ([]fsm.Write, error) {
 	return []fsm.Write{v.PutSealConfig(body), oldest}, err
 }
 
-// HasRetiredTerm reports whether a token claims to be encrypted under a key that has been removed from the keyring. It
-// does not verify the token.
+// HasRetiredTerm reports whether a token claims to be encrypted under a key that has been removed from the keyring, or
+// is being discarded. It does not verify the token.
 func (v *View) HasRetiredTerm(token []byte) bool {
-	return len(token) >= seal.TokenOverhead && seal.TokenTerm(token) < v.session.barrier.OldestTerm()
+	if len(token) < seal.TokenOverhead {
+		return false
+	}
+	term := seal.TokenTerm(token)
+	return v.isDiscarded(term) || term < v.session.barrier.OldestTerm()
 }

@@ -89,9 +89,9 @@ func (v *View) TokenEpochEnded(epoch uint64, counted bool) bool {
 }
 
 // StoredToken returns a token's record and its session, which may have expired. The error is ErrNotFound if the token
-// was revoked or ended with its epoch.
+// was revoked, or ended with its epoch or keyring.
 func (v *View) StoredToken(ref fsm.Ref) (*kms.StoredToken, *auth.Session, error) {
-	if !v.Has(ref) {
+	if r, live := v.get(ref); !live || v.isDiscarded(r.Term) {
 		return nil, nil, ErrNotFound
 	}
 	body, err := v.Open(ref)

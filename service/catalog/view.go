@@ -31,6 +31,7 @@ type View struct {
 type snapshot struct {
 	session         *session
 	state           *fsm.View
+	term            uint32 // the state's active keyring term; the barrier may already have the next
 	changes         *changeTable
 	tenants         ordered.Map[*tenant]
 	credentials     ordered.Map[*Credential]

@@ -118,11 +118,9 @@ func optionalTime(ms int64) *time.Time {
 	return &t
 }
 
-// askCopyAges asks every node for the age of its oldest Raft log entries, snapshots and backups. The result copies has
-// only the nodes that could tell. For each other node, its entry in the result nodes gives the reason.
-func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
-	members, err := r.Cluster.Members(r.Ctx)
-	if err != nil {
+// askCopies returns the members, and the reports of those that respond.
+func askCopies(r *gate.Request) (copies []ceremony.Copies, members []kms.Member, err error) {
+	if members, err = r.Cluster.Members(r.Ctx); err != nil {
 		return nil, nil, err
 	}
 	own := make(chan ceremony.Copies, 1)
@@ -135,6 +133,16 @@ func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.No
 	case c := <-own:
 		take(c)
 	case <-r.Ctx.Done():
+	}
+	return copies, members, nil
+}
+
+// askCopyAges asks every node for the age of its oldest Raft log entries, snapshots and backups. The result copies has
+// only the nodes that could tell. For each other node, its entry in the result nodes gives the reason.
+func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
+	copies, members, err := askCopies(r)
+	if err != nil {
+		return nil, nil, err
 	}
 	earlier := r.View.NodesOnEarlierRelease()
 	for _, m := range members {

@@ -110,6 +110,10 @@ func checkCanRekey(r *gate.Request) error {
 			"'lockstep operator rekey finish' or 'lockstep operator rekey cancel' first.",
 			pending.ID, audit.Stamp(kms.Time(pending.Created)))
 	}
+	if r.View.Discard().HoldsBackups(r.LogNow()) { // A pending rekey would keep the old keys.
+		return kms.Errorf(kms.CodeConflict, "The old keyring of the last rekey is still being discarded. "+
+			"'lockstep operator rekey status' shows the progress.")
+	}
 	if staged := r.View.StagedAt(); staged > r.LogNow()-restoreIdleTimeout.Milliseconds() {
 		return kms.Errorf(kms.CodeConflict, "A backup is being restored: data was last uploaded at %s. If the "+
 			"restore was abandoned, you can start the rekey %d minutes after that upload.",
@@ -251,6 +255,9 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if answer.Discard, err = discardStatus(r); err != nil {
+		return nil, err
+	}
 	for _, c := range rekeyCollections(r) {
 		c.ID = "" // Hide the ID, because a caller who knows it could cancel the collection of shares.
 		answer.Collections = append(answer.Collections, c)
@@ -373,7 +380,11 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	if err != nil {
 		return nil, err
 	}
-	shares, err := r.KeyShares(q.KeyShares, ceremony.FinishTerms(describePendingRekey(pending, next)))
+	terms, err := FinishTerms(r, describePendingRekey(pending, next), q.DiscardOldKeyring)
+	if err != nil {
+		return nil, err
+	}
+	shares, err := r.KeyShares(q.KeyShares, terms)
 	if err != nil {
 		return nil, err
 	}
@@ -381,6 +392,11 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 		return nil, err
 	}
 	given, err := gate.Once(r, func() (*distributionResult, error) {
+		if q.DiscardOldKeyring {
+			if err := checkAllReadable(r); err != nil {
+				return nil, err
+			}
+		}
 		return distributeNewKeys(r, pending, next, shares)
 	})
 	if err != nil {
@@ -399,10 +415,14 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 		Missed:          given.unreachable,
 		Unmerged:        unmergedSites(r),
 		AutoUnsealEnded: pending.AutoUnseal})
-	if err == nil {
-		c.Writes = append(c.Writes, r.View.PutSealConfig(pending.Config))
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	c.Writes = append(c.Writes, r.View.PutSealConfig(pending.Config))
+	if q.DiscardOldKeyring {
+		c.Writes = append(c.Writes, r.View.PutDiscard(fsm.Discard{Term: r.View.Term() + 1}))
+	}
+	return c, nil
 }
 
 // finishedRekeyAnswer builds the response to a retried request to finish a rekey. It uses the current seal

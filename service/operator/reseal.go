@@ -35,6 +35,12 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 	if v == nil {
 		return nil
 	}
+	if d := v.Discard(); d.Dropped != 0 && !d.Done {
+		if err := completeDiscard(ctx, s); err != nil {
+			return err
+		}
+	}
+	// The keys go in a later call than the last records, so that requests that still read those can end.
 	if _, old := v.SealedRecords(); old == 0 {
 		return retireTerms(ctx, s)
 	}
@@ -84,10 +90,13 @@ func resealBatch(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.
 }
 
 // retireTerms removes the keys that rekeys have replaced (the old terms) from the keyring. It waits until no record
-// uses those keys, and until all sessions and tokens from those terms have expired.
+// uses those keys, and until all sessions and tokens from those terms have expired or were ended.
 func retireTerms(ctx context.Context, s *gate.Gate) error {
 	due := func(v *catalog.View) bool {
 		end, unused := v.TermsEnd()
+		if v.Discard().Pending() {
+			return unused
+		}
 		clock, from := v.State().Clock(), end-fsm.TombstoneAge // No term waits longer than TombstoneAge.
 		return end > 0 && unused && clock.Elapsed(from, end) && s.Node.Due(clock.End(from, end))
 	}
@@ -109,6 +118,10 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 		c := &gate.Change{Event: "terms.retired"}
 		c.Audit = append(c.Audit, r.Event("OldKeysRetired"))
 		c.Writes, err = r.View.RetireTerms()
+		if d := r.View.Discard(); d.Pending() {
+			d.Dropped = r.LogNow()
+			c.Writes = append(c.Writes, r.View.PutDiscard(d))
+		}
 		return c, err
 	})
 	if err != nil || !done {

@@ -11,7 +11,11 @@ import (
 
 func saveSnapshot(ctx context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (any, uint64, error) {
 	if q.PreviousState == "" {
-		return r.Cluster.SaveSnapshot(r.Call.UserAgent), 0, nil
+		answer, err := r.Cluster.SaveSnapshot(ctx, r.Call.UserAgent)
+		if err != nil {
+			return nil, 0, err
+		}
+		return answer, 0, nil
 	}
 	answer, err := r.Cluster.OpenPrevious(ctx, q.PreviousState)
 	if err != nil {

@@ -33,6 +33,14 @@ func RekeyTerms(r *gate.Request, q *ceremony.RekeyRequest) (ceremony.Terms, erro
 	return ceremony.RekeyTerms(q.Threshold, q.Shares, q.SharesOnly, names), err
 }
 
+// FinishTerms is like RekeyTerms, for finishing the pending rekey.
+func FinishTerms(r *gate.Request, p *ceremony.PendingRekey, discard bool) (ceremony.Terms, error) {
+	if discard {
+		return ceremony.DiscardTerms(p), checkCanDiscard(r, p)
+	}
+	return ceremony.FinishTerms(p), nil
+}
+
 // PendingRekey returns the rekey in progress and the seal configuration of its shares.
 func PendingRekey(v *catalog.View) (*ceremony.PendingRekey, seal.Config, error) {
 	pending, next, err := readRekey(v)

@@ -179,14 +179,14 @@ func (m fakeCluster) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 }
 
 // SaveSnapshot implements gate.Cluster.
-func (m fakeCluster) SaveSnapshot(string) *ceremony.SnapshotAnswer {
+func (m fakeCluster) SaveSnapshot(context.Context, string) (*ceremony.SnapshotAnswer, error) {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
-	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}
+	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}, nil
 }
 
 // OpenPrevious implements gate.Cluster.
-func (m fakeCluster) OpenPrevious(context.Context, string) (*ceremony.SnapshotAnswer, error) {
-	return m.SaveSnapshot(""), nil
+func (m fakeCluster) OpenPrevious(ctx context.Context, _ string) (*ceremony.SnapshotAnswer, error) {
+	return m.SaveSnapshot(ctx, "")
 }
 
 // AfterMerge implements gate.Cluster.
