@@ -18,6 +18,10 @@ func ForSite(advice, site string) string {
 	return strings.ReplaceAll(advice, rejoinAnySite, sitename.Rejoin(site))
 }
 
+// DiscardOverdue is the finding for a rekey that has not discarded the old keyring in time.
+const DiscardOverdue = "the old keyring was not dropped within an hour, so the current shares may open backups that " +
+	"contain it"
+
 const renewKMIPClient = "find the certificate with 'lockstep kmip client list', and run 'lockstep kmip client renew " +
 	"NAME --out DIR'. Once the client uses the new files: 'lockstep kmip client revoke NAME --keep CERTIFICATE'"
 
@@ -131,6 +135,11 @@ var Advice = map[string]string{
 		"unsealed node. If enough shares remain to meet the threshold, 'lockstep operator rekey' replaces lost shares",
 	"rekey": "ask the holders to run 'lockstep operator rekey prove'. To discard the new shares and keep the " +
 		"current ones, run 'lockstep operator rekey cancel'",
+	"discard_overdue": "once 'lockstep operator rekey status' shows no records to re-encrypt, replace the shares " +
+		"again: 'lockstep operator rekey', then 'lockstep operator rekey finish --discard-old-keyring'. If records " +
+		"remain, the leader's log says why",
+	"discard_waiting": "start and unseal {}, and read the log if this persists. If a machine is lost, erase its " +
+		"disk and remove the node",
 	"config": "fix the reported problem, then run 'lockstep server --config FILE --check'",
 	"audit_damage": "keep the file and any copies of its records in other sinks; to check it again: " +
 		"'lockstep audit verify FILE'",

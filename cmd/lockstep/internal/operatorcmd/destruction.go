@@ -15,6 +15,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
+const notTracked = `Not tracked: manual backups, disk images, removed nodes, the file system's free
+blocks, secret versions, and imported material that was deleted without its key.`
+
 func (a commands) operatorDestruction() *cobra.Command {
 	status := cli.Harmless(&cobra.Command{
 		Use: "status [KEY]", Short: "Show which nodes may still have encrypted material of deleted keys",
@@ -26,8 +29,9 @@ those backups. This command shows whether each node has copies from before the d
 removed. If a node does not respond, its status is shown as "not known".
 
 KEY is the ID or ARN of a deleted key. Without KEY, the command lists the keys deleted in the last seven days.
-For a key that was deleted earlier, specify KEY, and the command finds the deletion in the audit log. Manual backups
-and disk images are not tracked.`,
+For a key that was deleted earlier, specify KEY, and the command finds the deletion in the audit log.
+
+` + notTracked,
 		Example: "  lockstep operator destruction status\n  lockstep operator destruction status 1234abcd-12ab-34cd-56ef-1234567890ab",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -42,6 +46,7 @@ and disk images are not tracked.`,
 			if err != nil {
 				return err
 			}
+			defer fmt.Fprint(a.Err, "\n"+notTracked+"\n") // Scripts read the tables.
 			return a.Print(s, func(w io.Writer) {
 				if r.KeyID == "" {
 					printDeletedKeys(w, s)
@@ -199,11 +204,10 @@ func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeC
 var DestructionAdvice = []struct{ What, Advice string }{
 	{"use", `IN USE: a multi-Region key in another region still uses this material.`},
 	{"unknown", `Try again when every node is up, unsealed and running this release.`},
-	{string(ceremony.CopyLog), `New writes displace old log entries. To speed this up, lower raft.trailing_logs
-and raft.snapshot_threshold, for example to 1000. Then restart the nodes one at
-a time, and unseal each before you stop the next.`},
-	{string(ceremony.CopySnapshots), `Snapshots are removed once two newer ones exist. To take snapshots more often,
-lower raft.snapshot_threshold.`},
+	{string(ceremony.CopyLog), `New writes displace old log entries, which can take weeks. To remove them now,
+start a rekey, and finish it with --discard-old-keyring.`},
+	{string(ceremony.CopySnapshots), `Snapshots are removed once two newer ones exist, or when a rekey is finished
+with --discard-old-keyring.`},
 	{"retain", `Backups are removed after backup.retain, once a newer one exists.`},
 	{string(ceremony.CopyBackups), `These backups are not removed automatically. Before you remove them, verify a
 backup from after the deletion: 'lockstep operator snapshot verify FILE'.`},
@@ -212,7 +216,10 @@ last copy of other keys. To check, run
 'lockstep operator snapshot merge FILE --dry-run'.`},
 	{string(ceremony.CopyFormerState), `A former state (a node's data from before it rejoined) is removed 30 days after
 it is merged. To merge it, run 'lockstep operator site rejoin SITE --unseal'.`},
-	{string(ceremony.KeyringPresent), `'lockstep operator rekey' replaces the keyring's keys. A week later, data that
-the old keys encrypted can be decrypted only with an older copy of the keyring.`},
+	{string(ceremony.KeyringPresent), `The current key shares decrypt every copy of this key. To end that, run
+'lockstep operator rekey', and finish it with --discard-old-keyring.`},
+	{string(ceremony.KeyringReplaced), `The current key shares decrypt every copy of this key. Unless this rekey discards
+the old keyring, backups that are taken now keep it. 'lockstep operator rekey
+status' shows the progress.`},
 	{string(ceremony.KeyringGone), `Older logs, snapshots and backups still contain the old keyring keys.`},
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -97,10 +96,7 @@ func printShares(w io.Writer, shares []kms.SensitiveString, recipients []string)
 
 func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	cli.Row(w, "UNSEAL", anyShares(s.Threshold, s.Shares))
-	if o := s.OldKeys; o != nil {
-		cli.Row(w, "OLD KEYS", fmt.Sprintf("stay until %s; %d of %d records are still to be re-encrypted",
-			o.Until.Format(time.RFC3339), o.Records, o.Of))
-	}
+	printOldKeys(w, s)
 	defer func() {
 		for _, c := range s.Collections {
 			fmt.Fprint(w, "\nShares are being collected:\n")
@@ -126,7 +122,10 @@ func (a commands) rekeyStatus() *cobra.Command {
 		Use: "status", Short: "Show the current and pending key shares, and which are confirmed", Args: cobra.NoArgs,
 		Long: `Shows the current and pending sets of key shares, and lists the proven shares by number. A share is
 proven when its holder has confirmed receipt. If the new shares were encrypted with
-'lockstep operator rekey --recipient', use --share to print an encrypted share again.`,
+'lockstep operator rekey --recipient', use --share to print an encrypted share again.
+
+After 'lockstep operator rekey finish --discard-old-keyring', it shows the records that are left to re-encrypt, and then
+the nodes whose files may still hold the old keyring.`,
 		Example: "  lockstep operator rekey status\n  lockstep operator rekey status --share 2 > share-2.age",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -172,7 +171,7 @@ The share is read in the same way as for 'lockstep operator rekey', and is not s
 }
 
 func (a commands) rekeyFinish() *cobra.Command {
-	var yes bool
+	var yes, discard bool
 	g := &keyshares.Collector{App: a.App, Yes: &yes}
 	cmd := &cobra.Command{
 		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones",
@@ -184,16 +183,25 @@ holder has not run 'lockstep operator rekey prove'.
 
 The old shares can always decrypt older backups and copies of data directories. Keep the old shares for as long as you
 keep those backups and copies. If any nodes missed a failover, also keep the old shares until you have merged the data
-from those nodes. Then destroy the old shares.`,
-		Example: "  lockstep operator rekey finish\n  lockstep operator rekey finish < new-shares.txt",
+from those nodes. Then destroy the old shares.
+
+Use --discard-old-keyring after a leak, or to make deleted keys unrecoverable. It ends every session and token at once,
+including your own. The cluster then re-encrypts its records, drops the old keyring, and rewrites each node's snapshots
+and log. Backups wait for up to an hour until the old keyring is dropped. 'lockstep operator rekey status' shows the
+progress. Without the flag, sessions stay valid, and the new shares also decrypt the old keyring for up to a week.`,
+		Example: `  lockstep operator rekey finish
+  lockstep operator rekey finish --discard-old-keyring < new-shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
 			if err != nil {
 				return err
 			}
-			q := &ceremony.KeySharesRequest{}
+			q := &ceremony.KeySharesRequest{DiscardOldKeyring: discard}
 			asks := a.CanAsk()
-			finish := ceremony.CollectRequest{Ceremony: ceremony.KindRekeyFinish}
+			if discard {
+				a.Say(discardNotice)
+			}
+			finish := ceremony.CollectRequest{Ceremony: ceremony.KindRekeyFinish, DiscardOldKeyring: discard}
 			q.KeyShares, err = g.Shares(cmd.Context(), c, args, finish, func() (int, error) {
 				if !asks {
 					return 1, nil
@@ -208,11 +216,11 @@ from those nodes. Then destroy the old shares.`,
 				return err
 			}
 			if asks && !yes && !g.Collect { // With --collect each holder was warned before agreeing.
-				s, err := c.RekeyProve(cmd.Context(), q)
+				s, err := c.RekeyProve(cmd.Context(), &ceremony.KeySharesRequest{KeyShares: q.KeyShares})
 				if err != nil {
 					return err
 				}
-				if err := a.confirmUnproven(s.Pending); err != nil {
+				if err := a.confirmFinish(s.Pending, discard); err != nil {
 					return err
 				}
 			}
@@ -227,6 +235,10 @@ from those nodes. Then destroy the old shares.`,
 				fmt.Fprint(w, "\nKeep the old shares for as long as you keep backups from before this rekey.\n"+
 					"The new shares cannot decrypt them. Unless 'lockstep status' shows a new backup\n"+
 					"shortly, take one: 'lockstep operator snapshot save after-rekey.backup'.\n")
+				if discard {
+					fmt.Fprint(w, "\nAll sessions and tokens have ended, and the old keyring is being discarded.\n"+
+						"Run 'lockstep operator rekey status' until it shows \"discarded\".\n")
+				}
 				for _, site := range answer.Unmerged {
 					fmt.Fprintf(w, "\nKeep the old shares: %s is not merged yet.\nOnly the old shares can decrypt "+
 						"the unmerged data.\n  %s\n", cli.Cell(sitename.Or(site, "data from before a rejoin")),
@@ -240,17 +252,27 @@ from those nodes. Then destroy the old shares.`,
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&discard, "discard-old-keyring", false,
+		"end all sessions and tokens, and remove the old keyring from every node")
 	return g.AddFlags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
 }
 
-// confirmUnproven asks the user whether to finish a rekey although some holders have not confirmed their new share
-// with 'rekey prove'. If every holder has confirmed, it asks nothing.
-func (a commands) confirmUnproven(p *ceremony.PendingRekey) error {
-	if p == nil || len(p.Missing) == 0 {
+// confirmFinish asks the user whether to finish a rekey that ends all sessions, or whose holders have not all confirmed
+// their new share with 'rekey prove'. Otherwise it asks nothing.
+func (a commands) confirmFinish(p *ceremony.PendingRekey, discard bool) error {
+	var warning, action string
+	if discard {
+		warning, action = "Every session and token will end. ", "finish"
+	}
+	if p != nil && len(p.Missing) > 0 {
+		warning += "Nobody has confirmed receipt of share " + keyshares.FormatNumbers(p.Missing) + ". A lost share " +
+			"cannot be recreated. "
+		action = "finish anyway"
+	}
+	if p == nil || action == "" {
 		return nil
 	}
-	agreed, err := a.Confirm("Nobody has confirmed receipt of share "+keyshares.FormatNumbers(p.Missing)+". A "+
-		"lost share cannot be recreated. ", "finish anyway")
+	agreed, err := a.Confirm(warning, action)
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,15 @@ func judgeRekey(ctx context.Context, r *status.Report, to *client.Client) error 
 		r.Warn("rekey", "a rekey has been in progress since %s, and nobody has confirmed receipt of share %s",
 			s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
 	}
-	return err
+	if err != nil || s.Discard == nil {
+		return err
+	}
+	if s.Discard.Overdue {
+		r.Warn("discard_overdue", "%s", status.DiscardOverdue)
+	} else if waiting := s.Discard.WaitingFor; len(waiting) > 0 && time.Since(*s.Discard.DroppedAt) > time.Minute {
+		r.Warn("discard_waiting", "the files of %s may still hold the discarded keyring", strings.Join(waiting, ", "))
+	}
+	return nil
 }
 
 // judgeShares warns if nobody has submitted a key share for a year, because it is then unknown whether the holders
