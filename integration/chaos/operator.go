@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -176,7 +177,9 @@ func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
 }
 
 func rekey(r *run, n *node, _ int) error {
-	c, sharesOnly := r.users.root.clientFor(n), r.rng.IntN(4) == 0
+	c, kind := r.users.root.clientFor(n), r.rng.IntN(4)
+	// Only schedules with sites keep sessions that must stay valid.
+	sharesOnly, discard := kind == 0, kind > 1 && r.levelTaken(ThisRelease) && !(r.hasSites() && r.schedule.suspends())
 	return r.ceremonyInBackground("rekey", func(ctx context.Context) error {
 		_ = c.RekeyCancel(ctx) // Cancel any earlier rekey that was interrupted.
 		var next *ceremony.RekeyAnswer
@@ -189,8 +192,21 @@ func rekey(r *run, n *node, _ int) error {
 		}
 		op := check.Op{Object: sharesObject, Verb: check.Write, Value: check.Count(r.keepShares(next.Shares))}
 		return r.callOnce(n, &op, func(o ...client.Option) error {
-			_, err := c.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: next.Shares}, o...)
+			_, err := c.RekeyFinish(ctx,
+				&ceremony.KeySharesRequest{KeyShares: next.Shares, DiscardOldKeyring: discard}, o...)
+			if err == nil && discard {
+				r.count("rekey discards the keyring")
+			}
 			return err
 		})
 	})
+}
+
+// checkDiscarded returns an error while a node may keep a keyring that a rekey has discarded.
+func (r *run) checkDiscarded(ctx context.Context) error {
+	s, err := r.users.root.clientFor(r.pickHealthyNode(r.rng)).RekeyStatus(ctx)
+	if err == nil && s.Discard != nil && !s.Discard.Done && s.Pending == nil {
+		return fmt.Errorf("%+v, with the old keys %+v", *s.Discard, s.OldKeys)
+	}
+	return err
 }

@@ -131,6 +131,9 @@ func (r *run) play() error {
 	if err := r.salvage(); err != nil {
 		return err
 	}
+	if err := r.retryUntilOK("discarding the old keyring", r.checkDiscarded); err != nil {
+		return err
+	}
 	return errors.Join(r.retryUntilOK("doctor", r.checkDoctor), r.signAuditLogs())
 }
 
