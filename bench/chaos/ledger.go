@@ -84,6 +84,9 @@ func openLedger(o options) (*ledger, error) {
 	if o.hostile {
 		code += " (hostile)"
 	}
+	if o.discard {
+		code += " (discard)"
+	}
 	if o.unnamed {
 		code += " (unnamed)"
 	}

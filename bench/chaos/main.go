@@ -25,6 +25,7 @@ type options struct {
 	unnamed                   bool
 	real, careless, sites     bool
 	consensus, hostile        bool
+	discard                   bool
 }
 
 // player runs schedules one at a time. An error means that a schedule could not be run, not that the cluster
@@ -60,6 +61,7 @@ func main() {
 	flag.BoolVar(&o.sites, "sites", false, "play only schedules of clusters that span sites")
 	flag.BoolVar(&o.unnamed, "unnamed", false, "play only failovers and rejoins of clusters without sites")
 	flag.BoolVar(&o.hostile, "hostile", false, "play only schedules with approvals on and a hostile administrator")
+	flag.BoolVar(&o.discard, "discard", false, "play only schedules in which a rekey discards the old keyring")
 	flag.BoolVar(&o.consensus, "consensus", false, "play schedules of consensus alone, on nodes without an API")
 	flag.StringVar(&o.plant, "plant", "", "check that planted bugs are caught: all, or comma-separated `names`")
 	flag.Parse()
@@ -80,6 +82,8 @@ func (o options) scheduleGenerator() func(seed uint64) chaos.Schedule {
 	switch {
 	case o.consensus:
 		return chaos.Consensus
+	case o.discard:
+		return chaos.Discarding
 	case o.hostile:
 		return chaos.Hostile
 	case o.unnamed:
@@ -95,6 +99,9 @@ func (o options) scheduleGenerator() func(seed uint64) chaos.Schedule {
 func run(ctx context.Context, o options) error {
 	if o.hostile && (o.careless || o.sites || o.unnamed || o.consensus) {
 		return errors.New("-hostile cannot be combined with -careless, -sites, -unnamed or -consensus")
+	}
+	if o.discard && (o.careless || o.sites || o.unnamed || o.consensus || o.hostile) {
+		return errors.New("-discard has schedules of its own: leave out the other kinds")
 	}
 	if o.unnamed && (o.careless || o.sites || o.consensus) {
 		return errors.New("-unnamed has schedules of its own: leave out -careless, -sites and -consensus")

@@ -75,7 +75,8 @@ var actions = map[string]action{
 	"clock-repair": func(_ *run, n *node, _ int) error { return n.setClock(0, 0) },
 
 	"seal": seal(false), "seal-cluster": seal(true), "bound": setBound, "transfer": transfer, "rekey": rekey,
-	"remove": remove, "demote": demote, "replace": replace, "replica": addReplica,
+	"discard": discardKeyring,
+	"remove":  remove, "demote": demote, "replace": replace, "replica": addReplica,
 	"upgrade": upgrade, "downgrade": downgrade, "take-level": takeLevel,
 	"backup": saveBackup, "restore": rollBack, "lose-all": loseAll, "lose-majority": loseMajority,
 	"copy": copyDirectory, "release": release, "merge": merge(noMistake), "restore-tokens": restoreTokens,

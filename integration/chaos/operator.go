@@ -177,9 +177,14 @@ func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
 }
 
 func rekey(r *run, n *node, _ int) error {
-	c, kind := r.users.root.clientFor(n), r.rng.IntN(4)
-	// Only schedules with sites keep sessions that must stay valid.
-	sharesOnly, discard := kind == 0, kind > 1 && r.levelTaken(ThisRelease) && !(r.hasSites() && r.schedule.suspends())
+	kind, keepsSessions := r.rng.IntN(4), r.hasSites() && r.schedule.suspends()
+	return r.rekeyAt(n, kind == 0, kind > 1 && r.levelTaken(ThisRelease) && !keepsSessions)
+}
+
+func discardKeyring(r *run, n *node, _ int) error { return r.rekeyAt(n, false, true) }
+
+func (r *run) rekeyAt(n *node, sharesOnly, discard bool) error {
+	c := r.users.root.clientFor(n)
 	return r.ceremonyInBackground("rekey", func(ctx context.Context) error {
 		_ = c.RekeyCancel(ctx) // Cancel any earlier rekey that was interrupted.
 		var next *ceremony.RekeyAnswer
@@ -195,7 +200,7 @@ func rekey(r *run, n *node, _ int) error {
 			_, err := c.RekeyFinish(ctx,
 				&ceremony.KeySharesRequest{KeyShares: next.Shares, DiscardOldKeyring: discard}, o...)
 			if err == nil && discard {
-				r.count("rekey discards the keyring")
+				r.count("succeeded discard")
 			}
 			return err
 		})

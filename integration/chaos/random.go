@@ -38,6 +38,19 @@ func Random(seed uint64) Schedule {
 	return sometimesHostile(sometimesSuspensions(sometimesRestoreTokens(withAuditFaults(sometimesAged(a.finish(s))))))
 }
 
+// Discarding returns a schedule in which a rekey discards the old keyring while other stories unfold.
+func Discarding(seed uint64) Schedule {
+	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
+	a := &scheduleBuilder{Rand: rand.New(rand.NewPCG(seed, 0)), nodes: s.Nodes}
+	a.add("discard", a.anyNode())
+	a.wait(pick(a.Rand, 300, 4000))
+	a.addOverlapping(append(a.stories(), func() {
+		a.wait(6000)
+		a.add("discard", a.anyNode())
+	})...)
+	return withAuditFaults(sometimesAged(a.finish(s)))
+}
+
 // sometimesAged lets the time for retries pass in some schedules, so that tombstones lose their bodies. That comes
 // before the faults, or after an upgrade.
 func sometimesAged(s Schedule) Schedule {
