@@ -428,13 +428,14 @@ func DescribeKey(r *gate.Request, _ *kms.DescribeKeyRequest) (any, error) {
 }
 
 // beginKeyChange finds the request's key, authorizes the operation, and checks that the key's state allows it. It
-// returns the key and an empty change. It rejects managed keys (alias/aws/NAME), which no caller may change.
+// returns the key and an empty change. It rejects managed keys (alias/aws/NAME), which callers may only rotate, as they
+// must after a leak. The AWS API refuses that too, as AWS does.
 func beginKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	if k.Managed != "" {
+	if k.Managed != "" && (r.Op != kms.OpRotateKeyOnDemand || r.Call.Door == gate.AWSDoor) {
 		return nil, nil, kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s "+
 			"because the key is managed: it belongs to %s and cannot be modified.",
 			r.Principal.ARN, r.Op.Action, k.ARN, k.Managed)

@@ -14,7 +14,7 @@ import (
 )
 
 // A managed key is created when an alias of the form alias/aws/NAME is first used in an account and region. Managed
-// keys rotate yearly. Callers cannot disable, delete or otherwise change them; beginKeyChange enforces this.
+// keys rotate yearly and on demand. Callers cannot change them in any other way; beginKeyChange enforces this.
 
 // SecretsAlias is the alias of the managed key that encrypts secrets by default.
 const SecretsAlias = kms.ManagedAliasPrefix + "kv"

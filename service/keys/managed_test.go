@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -179,7 +180,7 @@ func TestManagedKeyMadeByTwo(t *testing.T) {
 	}
 }
 
-// A managed key cannot be changed, and a customer's alias cannot point to it.
+// A managed key can only be rotated, and a customer's alias cannot point to it.
 func TestManagedKeyIsChangedByNobody(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	k := w.DescribeAs(t, w.Alice, servicetest.ManagedAlias)
@@ -189,6 +190,9 @@ func TestManagedKeyIsChangedByNobody(t *testing.T) {
 	for _, op := range kms.Operations {
 		// A managed key has no grants to revoke or retire, and DeleteAlias does not name a key.
 		if !op.Mutates || op.Resource != kms.ResourceKey && op != kms.OpCreateAlias && op != kms.OpUpdateAlias || op == kms.OpRevokeGrant || op == kms.OpRetireGrant {
+			continue
+		}
+		if op == kms.OpRotateKeyOnDemand {
 			continue
 		}
 		walked++
@@ -283,4 +287,25 @@ func TestManagedKeysAreNotMadeForNothing(t *testing.T) {
 	if after := len(w.Keys(t, w.Alice)); after != before {
 		t.Errorf("%d keys were made", after-before)
 	}
+}
+
+func TestManagedKeyRotatesOnDemand(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	blob := w.Encrypt(t, w.Alice, keys.SecretsAlias, servicetest.Message, nil)
+	before := w.DescribeAs(t, w.Alice, keys.SecretsAlias)
+	key := &kms.KeyRequest{KeyID: keys.SecretsAlias}
+
+	call := servicetest.Call(w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: before.KeyID})
+	call.Door = gate.AWSDoor
+	_, err := w.Service.Do(t.Context(), call)
+	servicetest.Want(t, "through the AWS API", err, kms.CodeAccessDenied)
+	_, err = w.Do(w.NewUser(t, "nobody", ""), kms.OpRotateKeyOnDemand, key)
+	servicetest.Want(t, "without the permission", err, kms.CodeAccessDenied)
+
+	w.Must(t, w.Alice, kms.OpRotateKeyOnDemand, key)
+	if after := w.DescribeAs(t, w.Alice, keys.SecretsAlias); after.KeyManager != kms.ManagerAWS ||
+		after.CurrentKeyMaterialID == before.CurrentKeyMaterialID {
+		t.Errorf("after the rotation: %+v", after)
+	}
+	w.WantDecrypts(t, blob, servicetest.Message)
 }
