@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/fxamacker/cbor/v2"
@@ -50,12 +51,29 @@ func (s *Session) KnownOrigin() *Origin {
 	return nil
 }
 
-// OriginSize returns an upper bound on the characters that Origin and Links add to the session's token.
+// OtherAccounts returns the accounts, other than its own, from which the session is known to be derived.
+func (s *Session) OtherAccounts() []string {
+	all := slices.Clone(s.Via)
+	if s.Origin != nil {
+		all = append(all, s.Origin.Account)
+	}
+	if arn := strings.SplitN(s.Issuer, ":", 6); len(arn) == 6 {
+		all = append(all, arn[4])
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(account string) bool { return account == s.Account })
+}
+
+// OriginSize returns an upper bound on the characters that Origin, Links and Via add to the session's token.
 func (s *Session) OriginSize() int {
 	if s.Links == nil {
 		return 0
 	}
-	plain, _ := cbor.Marshal(map[int]any{24: s.Origin, 25: s.Links}) // These types always encode.
+	fields := map[int]any{24: s.Origin, 25: s.Links}
+	if len(s.Via) > 0 {
+		fields[26] = s.Via
+	}
+	plain, _ := cbor.Marshal(fields) // These types always encode.
 	return (len(plain)/3 + 1) * 4
 }
 

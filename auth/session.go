@@ -62,6 +62,8 @@ type Session struct {
 	Origin *Origin `cbor:"24,keyasint,omitempty"`
 	// Links lists the identities whose suspension ends the session.
 	Links []Link `cbor:"25,keyasint,omitempty"`
+	// Via lists the accounts of earlier roles in the chain, other than the origin's. See level.ChainAccounts.
+	Via []string `cbor:"26,keyasint,omitempty"`
 
 	document *policy.Document // Policy, parsed
 
@@ -140,7 +142,7 @@ func (s *Session) Child() *Session {
 		Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy, PolicyARNs: s.PolicyARNs,
 		Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject, OfKey: s.OfKey, Transitive: s.Transitive,
 		Parents: append(slices.Clone(s.Parents), s.AccessKeyID), NotAfter: s.NotAfter, Stored: s.Stored,
-		Counted: s.Counted, Origin: s.Origin, Links: s.Links}
+		Counted: s.Counted, Origin: s.Origin, Links: s.Links, Via: s.Via}
 }
 
 // Inherited returns the transitive tags. A session created from this one gets them in addition to its own tags.

@@ -28,6 +28,7 @@ func fullSession() *Session {
 	s.NotAfter = 1_800_000_000_000
 	s.Stored, s.Counted = true, true
 	s.Origin, s.Links = &Origin{Account: "1", ID: "i", Name: "n", Issuer: "p"}, []Link{{Generation: 1}}
+	s.Via = []string{"2"}
 	return s
 }
 
@@ -44,7 +45,7 @@ func tokenFields(s *Session) *Session {
 	return &Session{Schema: s.Schema, AccessKeyID: s.AccessKeyID, Secret: s.Secret, Account: s.Account, Role: s.Role, RoleID: s.RoleID,
 		Generation: s.Generation, Name: s.Name, Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy,
 		PolicyARNs: s.PolicyARNs, Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject,
-		Origin: s.Origin, Links: s.Links,
+		Origin: s.Origin, Links: s.Links, Via: s.Via,
 		Certificate: s.Certificate, OfKey: s.OfKey, Transitive: s.Transitive, Parents: s.Parents, Born: s.Born,
 		NotAfter: s.NotAfter, Stored: s.Stored, Counted: s.Counted}
 }
@@ -80,14 +81,16 @@ func TestSessionGoldenVectors(t *testing.T) {
 	first, second, child, cutOff := fullSession(), fullSession(), fullSession(), fullSession()
 	first.NotAfter, second.NotAfter, child.NotAfter = 0, 0, 0
 	for _, s := range []*Session{first, second, child, cutOff} {
-		s.Stored, s.Counted, s.Origin, s.Links = false, false, nil, nil
+		s.Stored, s.Counted, s.Origin, s.Links, s.Via = false, false, nil, nil, nil
 	}
 	traced := ownSession()
 	traced.Origin = &Origin{Account: "1", ID: "i", Name: "n", Issuer: "p"}
 	traced.Links = []Link{{Record: [16]byte{15: 1}, Generation: 7}}
+	chained := ownSession()
+	chained.Via = []string{"2", "3"}
 	first.Transitive, first.Parents, first.Born, second.Parents, second.Born = nil, nil, 0, nil, 0
 	for file, s := range map[string]*Session{"testdata/session.hex": first, "testdata/own.hex": ownSession(),
-		"testdata/origin.hex":     traced,
+		"testdata/origin.hex": traced, "testdata/via.hex": chained,
 		"testdata/transitive.hex": second, "testdata/child.hex": child, "testdata/cutoff.hex": cutOff} {
 		text, err := os.ReadFile(file)
 		if err != nil {

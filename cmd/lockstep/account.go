@@ -88,10 +88,11 @@ func (a commands) accountSuspend() *cobra.Command {
 	r := &kms.AccountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "suspend ACCOUNT", Short: "Block an account until you resume it",
 		Long: `Blocks an account's credentials, sessions and logins in all APIs, and stops other accounts from using
-its keys. Suspending an account never requires two-person approval. Scheduled rotations and deletions continue.
+its keys. It also blocks the role sessions that its identities obtained in other accounts. Suspending an account never
+requires two-person approval. Scheduled rotations and deletions continue.
 
 If the account's root access key was stolen, run 'lockstep operator root-access-key --tenant ID' to replace that key
-before you resume the account.`,
+and end its sessions before you resume the account.`,
 		Example: "  lockstep account suspend 111122223333 --wait all"})
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSuspendAccount, (*client.Client).SuspendAccount), r,
 		cli.ArgsInto(&r.AccountID), printSuspension)
@@ -113,7 +114,7 @@ func printSuspension(w io.Writer, a *kms.AccountAnswer) {
 func (a commands) accountDisable() *cobra.Command {
 	r := &kms.AccountRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account permanently",
-		Long: "Permanently blocks an account's credentials and keys. To block them reversibly, use " +
+		Long: "Permanently blocks an account's credentials, sessions and keys. To block them reversibly, use " +
 			"'lockstep account suspend'.",
 		Example: "  lockstep account disable 111122223333 --wait all"})
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableAccount, (*client.Client).DisableAccount), r,

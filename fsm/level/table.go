@@ -63,6 +63,7 @@ var Table = []*Feature{
 	RotationQuota,
 	BackupMarks,
 	Discards,
+	ChainAccounts,
 }
 
 // These are the features of level 2.
@@ -306,3 +307,6 @@ var BackupMarks = &Feature{Name: "Replicated backup marks", Level: 6, Schemas: [
 // Discards are the rekeys that drop the old keyring at once.
 var Discards = &Feature{Name: "Rekeys that discard the old keyring", Level: fsm.DiscardLevel,
 	Schemas: []string{"fsm.Discard", "fsm tombstones that are re-encrypted"}}
+
+// ChainAccounts are the accounts that a role chain has passed through. Release 5 refuses a token that lists them.
+var ChainAccounts = &Feature{Name: "Accounts in role chains", Level: 6, Fields: []string{"auth.Session.Via"}}

@@ -174,6 +174,7 @@ func sessionBytes(s *auth.Session) int {
 	for _, arn := range s.PolicyARNs {
 		bytes += len(arn)
 	}
+	bytes += 32 * len(s.Via)
 	if o := s.Origin; o != nil {
 		bytes += 80 + len(o.ID) + len(o.Name) + len(o.Issuer)
 	}

@@ -196,7 +196,7 @@ func (v *View) assumed(s *auth.Session) (*auth.Principal, bool) {
 	}
 	p := new(auth.Principal)
 	v.describe(p, t, role)
-	if !v.unrevoked(p, s) || !v.unsuspended(p, s) {
+	if !v.unrevoked(p, s) || !v.unsuspended(p, s) || !v.otherAccountsActive(p, s) {
 		return nil, false
 	}
 	v.assume(p, role, s)

@@ -55,6 +55,8 @@ func (v *View) SessionLinks(s *auth.Session) (all []auth.Link) {
 		all = v.appendLink(all, o.Account, o.Issuer, o.ID)
 	case o != nil && strings.Contains(o.Name, ":user/"):
 		all = v.appendLink(all, o.Account, "", kms.IdentityKey(kms.TypeUser, path.Base(o.Name)))
+	case o != nil && strings.HasSuffix(o.Name, ":root"):
+		all = v.appendLink(all, o.Account, "", kms.IdentityKey(kms.TypeRoot, ""))
 	case chained:
 		account, session, _ := strings.Cut(issuer, ":assumed-role/")
 		all = v.appendLink(all, account, "", kms.IdentityKey(kms.TypeRole, path.Dir(session)))
@@ -80,6 +82,11 @@ func (v *View) SetOrigin(s *auth.Session, caller *auth.Principal) error {
 	}
 	if s.Origin = caller.Origin; caller.Type == kms.TypeUser || caller.Type == kms.TypeRoot {
 		s.Origin = &auth.Origin{Account: caller.Account, ID: caller.UserID, Name: caller.ARN}
+	}
+	if caller.Session != nil && v.RequireLevel(level.ChainAccounts) == nil { // s.Issuer has the caller's account.
+		s.Via = slices.DeleteFunc(caller.Session.OtherAccounts(), func(account string) bool {
+			return s.Origin != nil && account == s.Origin.Account
+		})
 	}
 	if s.Links = v.CallerLinks(caller); s.Role != "" {
 		s.Links = v.appendLink(s.Links, s.Account, "", kms.IdentityKey(kms.TypeRole, s.Role))
@@ -135,6 +142,19 @@ func (v *View) unsuspended(p *auth.Principal, s *auth.Session) bool {
 	return !recorded || v.checkLinks(s, links) == nil
 }
 
+// otherAccountsActive reports whether s is derived from no suspended or disabled account. A record that is missing or
+// cannot be decrypted counts as one. It adds the records to p.Refs, on which the cache and the guards depend.
+func (v *View) otherAccountsActive(p *auth.Principal, s *auth.Session) bool {
+	for _, id := range s.OtherAccounts() {
+		a, err := v.Account(id)
+		if err != nil || a.Stopped() {
+			return false
+		}
+		p.Refs = append(p.Refs, auth.Ref{Kind: uint8(fsm.KindAccount), ID: string(a.Record), Revision: a.Revision})
+	}
+	return true
+}
+
 // isSuspended also reads the suspension's record, because a rejoin merges it separately from the identity's.
 func (v *View) isSuspended(who *Identity) bool {
 	if who.Disabled || v.reads == nil && v.state.Count(fsm.KindSuspension) == 0 {
@@ -148,6 +168,9 @@ func (v *View) isSuspended(who *Identity) bool {
 func SuspendedName(s *kms.Suspension) string {
 	if s.Issuer != "" {
 		return kms.Printable(s.Name) + " at " + s.Issuer
+	}
+	if s.Name == kms.IdentityKey(kms.TypeRoot, "") {
+		return kms.AccessRoot
 	}
 	return strings.NewReplacer(kms.TypeUser+"/", "user/", kms.TypeRole+"/", "role/").Replace(s.Name)
 }

@@ -1,9 +1,12 @@
 package iam_test
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/iam"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -82,4 +85,97 @@ func TestSharesRegainAStolenTenant(t *testing.T) {
 	w.Must(t, w.Alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: key})
 	w.Must(t, w.Alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
 	w.WantDecrypts(t, ciphertext, "data")
+}
+
+// roleIn creates a role that the trusted account may assume, and that may assume others.
+func (l *leaver) roleIn(owner st.Credentials, name, trusted string) {
+	l.Must(l.t, owner, kms.OpCreateRole,
+		&kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: st.TrustPolicy(st.IAMARN(trusted, "root"))})
+	l.Must(l.t, owner, kms.OpPutRolePolicy,
+		&kms.PutInlinePolicyRequest{Name: name, PolicyName: "p", PolicyDocument: st.AllowAll})
+}
+
+// travel returns a chain of sessions that starts in Alice's account: one in Bob's, and three in the operator's.
+func (l *leaver) travel(who st.Credentials) []*kms.SessionAnswer {
+	all := []*kms.SessionAnswer{l.Assume(l.t, who, assumeRequest(st.BobID, "guest"))}
+	for i, role := range []string{"guest", "local", "local"} {
+		all = append(all, l.in(all[i], kms.OpAssumeRole, assumeRequest(st.Operator, role)).(*kms.SessionAnswer))
+	}
+	l.want("", all...) // This also caches their principals.
+	return all
+}
+
+func newTraveler(t *testing.T, level uint32) *leaver {
+	l := newLeaver(t, level)
+	l.roleIn(l.Bob, "guest", st.AliceID)
+	l.roleIn(l.Root, "guest", st.BobID)
+	l.roleIn(l.Root, "local", st.Operator)
+	return l
+}
+
+// childOf returns a Vault child token of a session.
+func (l *leaver) childOf(s *kms.SessionAnswer) *kms.SessionAnswer {
+	child := l.in(s, kms.OpGetSessionToken, &iam.ChildRequest{DurationSeconds: 60}).(*kms.SessionTokenAnswer)
+	return &kms.SessionAnswer{SessionToken: child.SessionToken, AssumedRoleARN: "child of " + s.AssumedRoleARN}
+}
+
+func TestStoppedAccountStopsSessionsElsewhere(t *testing.T) {
+	for _, id := range []string{st.AliceID, st.BobID} {
+		l := newTraveler(t, fsm.NewestLevel)
+		all := slices.Concat(l.travel(l.Alice), l.travel(l.ann))
+		all = append(all, l.childOf(all[1]), l.childOf(all[3]))
+		bystander := l.Assume(t, l.Root, assumeRequest(st.Operator, "local"))
+		account := &kms.AccountRequest{AccountID: id}
+		l.Must(t, l.Root, kms.OpSuspendAccount, account)
+		l.want(kms.CodeUnauthenticated, all...)
+		l.Must(t, l.Root, kms.OpResumeAccount, account)
+		l.want("", all...)
+		l.Must(t, l.Root, kms.OpDisableAccount, account)
+		l.want(kms.CodeUnauthenticated, all...)
+		l.want("", bystander)
+	}
+}
+
+func TestChainAccountsWaitForTheirLevel(t *testing.T) {
+	for level, known := range map[uint32]int{4: 1, 5: 4} {
+		l := newTraveler(t, level)
+		all := l.travel(l.Alice)
+		if s, ok := l.Catalog.View().Session(string(all[3].SessionToken)); !ok || s.Via != nil {
+			t.Errorf("level %d: older nodes would refuse %+v", level, s)
+		}
+		l.Must(t, l.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: st.AliceID})
+		l.want(kms.CodeUnauthenticated, all[:known]...)
+	}
+}
+
+func (l *leaver) replaceRootKey() {
+	id, secret, err := l.NewRootAccessKey(l.t.Context(), st.AliceID, []string{string(l.KeyShare())},
+		func() error { return nil })
+	st.Want(l.t, "new root key", err, "")
+	l.Alice = st.Credentials{AccessKeyID: id, Secret: string(secret)}
+}
+
+func TestNewRootKeyEndsRoleSessions(t *testing.T) {
+	l := newTraveler(t, 4)
+	if l.replaceRootKey(); l.State().Count(fsm.KindSuspension) > 0 {
+		t.Error("a record was written that older nodes cannot read")
+	}
+	stolen := l.travel(l.Alice)[:1] // Below level 5, only the first session of a chain names its origin.
+	account := &kms.AccountRequest{AccountID: st.AliceID}
+	for range 2 { // The clock stands still.
+		l.TakeLevel()
+		first, second := l.chain(l.Alice)
+		stolen = append(append(stolen, l.travel(l.Alice)...), first, second, l.childOf(second))
+		bystanders := l.travel(l.ann)
+		l.Must(t, l.Root, kms.OpSuspendAccount, account)
+		l.replaceRootKey()
+		l.Must(t, l.Root, kms.OpResumeAccount, account)
+		l.want(kms.CodeUnauthenticated, stolen...)
+		l.want("", bystanders...)
+		l.travel(l.Alice)
+		list := l.Must(t, l.Alice, kms.OpListSuspensions, &kms.ListRequest{}).(*kms.ListSuspensionsAnswer)
+		if len(list.Identities) > 0 {
+			t.Errorf("suspended: %+v", list.Identities)
+		}
+	}
 }

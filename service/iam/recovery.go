@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -14,9 +15,9 @@ import (
 )
 
 // NewRootAccessKey creates an access key for the root of an account, to recover from a lost key. shares must hold a
-// threshold of the cluster's key shares. All other access keys of the root are deleted, because somebody else may have
-// found the lost key. The caller must wipe the secret. The errors are those of seal.Barrier.Prove, and CodeSealed.
-// It calls begin once the shares are proved, before each attempt.
+// threshold of the cluster's key shares. All other access keys of the root are deleted and their sessions end, because
+// somebody else may have found the lost key. The caller must wipe the secret. The errors are those of
+// seal.Barrier.Prove, and CodeSealed. It calls begin once the shares are proved, before each attempt.
 func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares []string, begin func() error) (
 	id string, sec secret.Bytes, err error) {
 	r, err := s.Background(ctx)
@@ -73,7 +74,22 @@ func replaceRootKeys(r *gate.Request, account string, shares []string, id string
 			return nil, err
 		}
 	}
+	if err := endRootSessions(r, c, root); err != nil {
+		return nil, err
+	}
 	return c, c.Put(r, ids.Credential(id), &kms.Credential{Schema: 1, AccessKeyID: id, Account: root.Account, Identity: root.ID, Holder: root.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}, scope)
+}
+
+// endRootSessions ends the sessions that are derived from the root, as a suspension that is lifted at once would.
+func endRootSessions(r *gate.Request, c *gate.Change, root *catalog.Identity) error {
+	if !r.View.Taken(level.Suspensions) { // A lost key must be replaceable at any level.
+		return nil
+	}
+	ids := r.View.IDs()
+	ref := ids.Suspension(root.Account, "", root.Key())
+	old, _ := r.View.Suspension(ref) // An unreadable record is replaced.
+	s := &kms.Suspension{Schema: 1, Account: root.Account, Name: root.Key(), Generation: nextGeneration(r, old)}
+	return c.Put(r, ref, s, ids.SuspensionsOf(root.Account))
 }
 
 // dropAccessKey deletes an access key and its usage record. The tombstone does not keep the secret.

@@ -36,6 +36,7 @@ func suspendAccess(r *gate.Request, q *kms.AccessRequest) (*gate.Change, error) 
 	}
 	if t.Type == kms.AccessRoot {
 		return nil, kms.Errorf(kms.CodeValidation, "The root user cannot be suspended. If its access key has leaked, "+
+			"run 'lockstep operator root-access-key', which also ends its sessions. Without key shares, "+
 			"create another with 'lockstep access-key create --root', delete the old one, and run "+
 			"'lockstep role revoke-sessions' for the roles that it may have assumed.")
 	}
@@ -49,13 +50,15 @@ func suspendAccess(r *gate.Request, q *kms.AccessRequest) (*gate.Change, error) 
 		}
 	}
 	s, _ := r.View.Suspension(t.ref(r)) // An unreadable record is replaced.
-	// The time keeps generations distinct if the sweeper has deleted an earlier record.
-	s.Generation = max(s.Generation+1, r.LogNow())
+	s.Generation = nextGeneration(r, s)
 	if t.identity != nil || t.Issuer != "" { // A later user or role with a deleted one's name is someone else.
 		s.Since = cmp.Or(s.Since, r.LogNow())
 	}
 	return planSuspension(r, t, s, "access.suspended")
 }
+
+// nextGeneration uses the time to keep generations distinct if the sweeper has deleted an earlier record.
+func nextGeneration(r *gate.Request, s kms.Suspension) int64 { return max(s.Generation+1, r.LogNow()) }
 
 func resumeAccess(r *gate.Request, q *kms.AccessRequest) (*gate.Change, error) {
 	t, err := findTarget(r, q)
