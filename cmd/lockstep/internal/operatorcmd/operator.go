@@ -83,8 +83,10 @@ func (a commands) operatorSeal() *cobra.Command {
 	var r kms.SealRequest
 	cmd := &cobra.Command{
 		Use: "seal", Short: "Seal the first node in --addr, or every node", Args: cobra.NoArgs,
-		Long: "Seals a node: running requests get 5 s to finish, then every key is wiped from its memory.\nYou must " +
-			"then unseal the node with key shares. Auto-unseal does not apply, even after a restart.",
+		Long: `Seals a node. Running requests get 5 s to finish. The node then wipes its keys and returns freed
+memory to the system. Copies of keys and key shares can remain in its memory: only a restart removes everything.
+
+You must then unseal the node with key shares. Auto-unseal does not apply, even after a restart.`,
 		Example: "  lockstep operator seal --addr https://node2:8200\n  lockstep operator seal --cluster",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("site") {
