@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -140,6 +143,26 @@ func (n *node) deliverShare(ctx context.Context, member string, share secret.Byt
 			"current member.", member).WithCause(err)
 	}
 	return nil
+}
+
+// UnsealRecipients implements sys.Node. It also lists unsealed members, because an impostor could claim to be unsealed
+// until the shares are submitted.
+func (n *node) UnsealRecipients() (*wire.UnsealRecipientsAnswer, error) {
+	members := n.cluster.PeerAddrs()
+	if len(members) == 0 {
+		return nil, kms.Errorf(kms.CodeUnavailable, "This node has not joined a cluster yet.")
+	}
+	delete(members, n.cfg.Name)
+	answer := &wire.UnsealRecipientsAnswer{Node: n.cfg.Name}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		addrs := members[name]
+		// A connection outlasts the announcement of its address.
+		if open := n.transport.ConnectedAt(name, methodShare); open != "" && !slices.Contains(addrs, open) {
+			addrs = append(addrs, open)
+		}
+		answer.Recipients = append(answer.Recipients, wire.UnsealRecipient{Name: name, Addrs: addrs})
+	}
+	return answer, nil
 }
 
 // askSealed asks one member whether it is sealed.

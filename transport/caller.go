@@ -32,6 +32,17 @@ func (t *Transport) CallPeer(ctx context.Context, name, method string, payload [
 	return answer, err
 }
 
+// ConnectedAt returns the address of the open connection that a call would use, or "" if the call would dial.
+func (t *Transport) ConnectedAt(name, method string) string {
+	c := t.caller(route{name, channelOf(method)})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.current == nil || c.current.failure() != nil {
+		return ""
+	}
+	return c.current.stream.peer.DialedAt
+}
+
 // Intercept makes a call in place of the transport, usually through send.
 type Intercept func(ctx context.Context, name, method string, payload []byte, send Send) ([]byte, error)
 

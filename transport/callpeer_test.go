@@ -6,6 +6,20 @@ import (
 )
 
 // Nothing is sent to a peer that the caller does not accept, on either a new or an existing connection.
+func TestConnectedAtOutlastsAnAddress(t *testing.T) {
+	n := newNetwork(t)
+	a, b := n.node("a"), n.node("b")
+	b.Handle("echo", echo)
+	if at := a.ConnectedAt("b", "echo"); at != "" {
+		t.Errorf("connected at %s before any call", at)
+	}
+	_, err := a.Call(timeoutContext(t), "b", "echo", nil)
+	n.setAddr("b", "elsewhere.test:1")
+	if at := a.ConnectedAt("b", "echo"); err != nil || at != b.Addr().String() {
+		t.Errorf("connected at %q: %v", at, err)
+	}
+}
+
 func TestCallPeer(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	a, b := nodes[0], nodes[1]

@@ -68,8 +68,8 @@ func targetOf(rt wire.Route, request any) target {
 		return target{firstAddrOnly: true, retry: retryAlways}
 	case *kms.SealRequest:
 		return target{firstAddrOnly: !r.Cluster, aboutNode: !r.Cluster, retry: retryAlways}
-	default:
-		return target{firstAddrOnly: rt.Operation == nil, retry: retryAlways}
+	default: // UnsealRecipients must find the node that a cluster-wide Unseal finds.
+		return target{firstAddrOnly: rt.Operation == nil && rt.Name != wire.UnsealRecipients, retry: retryAlways}
 	}
 }
 

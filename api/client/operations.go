@@ -189,6 +189,12 @@ func (c *Client) Init(ctx context.Context, r InitRequest) (*InitAnswer, error) {
 	return do[InitAnswer](ctx, c, wire.SystemRoute(wire.Init), &r, nil)
 }
 
+// UnsealRecipients returns the members to which the first node that responds would relay key shares. It fails if that
+// node runs release 5 or earlier.
+func (c *Client) UnsealRecipients(ctx context.Context) (*wire.UnsealRecipientsAnswer, error) {
+	return do[wire.UnsealRecipientsAnswer](ctx, c, wire.SystemRoute(wire.UnsealRecipients), nil, nil)
+}
+
 // Unseal submits one share to the node at the first address. After the last share, a node with very many keys can take
 // longer than Config.Timeout to decrypt them. Unseal then keeps waiting for as long as the node reports that it is
 // decrypting.

@@ -68,6 +68,8 @@ type Node interface {
 	// Unseal submits one key share. If cluster is true, the share is relayed to every sealed member. The parameter
 	// attempt is the id of the share's unseal attempt, or "".
 	Unseal(ctx context.Context, who Caller, share string, cluster bool, attempt string) (*UnsealAnswer, error)
+	// UnsealRecipients lists the members to which Unseal relays shares. It does not block.
+	UnsealRecipients() (*wire.UnsealRecipientsAnswer, error)
 	// CancelUnseal discards the shares of the given unseal attempt.
 	CancelUnseal(ctx context.Context, who Caller, attempt string) error
 	// RootAccessKey creates a new access key for an account's root, if the caller presents a threshold of key shares.
@@ -140,6 +142,8 @@ func (d *Door) Mount(r *mux.Router) {
 
 		wire.Collect:       d.collect,
 		wire.CancelCollect: d.cancelCollect,
+
+		wire.UnsealRecipients: d.unsealRecipients,
 	} {
 		rt := wire.SystemRoute(name)
 		if paths[rt.Path] == nil {
@@ -230,6 +234,16 @@ func bearer(q *http.Request) string {
 
 func (d *Door) sealStatus(w http.ResponseWriter, q *http.Request) {
 	d.respond(w, q, http.StatusOK, d.node.SealStatus())
+}
+
+// unsealRecipients needs no identity, because share holders have none, and a sealed node could not verify one.
+func (d *Door) unsealRecipients(w http.ResponseWriter, q *http.Request) {
+	answer, err := d.node.UnsealRecipients()
+	if err != nil {
+		d.door.Refuse(w, q, "sys", err)
+		return
+	}
+	d.respond(w, q, http.StatusOK, answer)
 }
 
 func (d *Door) members(w http.ResponseWriter, q *http.Request) {

@@ -105,6 +105,10 @@ func (f *fake) CancelUnseal(_ context.Context, who Caller, attempt string) error
 	return f.err
 }
 
+func (f *fake) UnsealRecipients() (*wire.UnsealRecipientsAnswer, error) {
+	return &wire.UnsealRecipientsAnswer{}, f.err
+}
+
 func (f *fake) SealedMembers(_ context.Context, who Caller, chain []*x509.Certificate) (*kms.MembersAnswer, error) {
 	f.who, f.cert = who, chain[0]
 	return &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0"}}}, f.err

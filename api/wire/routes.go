@@ -313,6 +313,8 @@ const (
 
 	Collect       = "CollectKeyShares"
 	CancelCollect = "CancelCollect"
+
+	UnsealRecipients = "UnsealRecipients"
 )
 
 // SystemRoutes returns the routes that are not operations. They work on a sealed node and need no identity.
@@ -325,6 +327,8 @@ func SystemRoutes() []Route {
 		newSystemRoute[InitRequest, InitAnswer](Init, "POST", "/v1/sys/init",
 			"Initializes the cluster and returns its key shares. Except on loopback, it requires the init token."),
 		newSystemRoute[UnsealRequest, UnsealAnswer](Unseal, "POST", "/v1/sys/unseal", "Submits one key share."),
+		newSystemRoute[noBody, UnsealRecipientsAnswer](UnsealRecipients, "GET", "/v1/sys/unseal",
+			"Lists the members and peer addresses to which this node relays key shares."),
 		newSystemRoute[CancelUnsealRequest, SealStatus](CancelUnseal, "DELETE", "/v1/sys/unseal",
 			"Cancels an unseal attempt and discards its key shares."),
 		newSystemRoute[RootAccessKeyRequest, RootAccessKeyAnswer](NewRootKey, "POST", "/v1/sys/root-access-key",

@@ -127,6 +127,20 @@ type UnsealAnswer struct {
 	AttemptID string `json:"attempt_id,omitempty"`
 }
 
+// UnsealRecipientsAnswer lists the members to which a node relays the key shares of a cluster-wide unseal.
+type UnsealRecipientsAnswer struct {
+	Node       string            `json:"node"`       // the name of the node that responds
+	Recipients []UnsealRecipient `json:"recipients"` // the other members, whether or not they are sealed
+}
+
+// UnsealRecipient is a member that receives relayed key shares if it is sealed.
+type UnsealRecipient struct {
+	Name string `json:"name"`
+	// Addrs lists every peer address at which the member may receive them. It has several entries if the open
+	// connection, the member's own announcement, its record and the configuration disagree.
+	Addrs []string `json:"addrs"`
+}
+
 // CancelUnsealRequest names the unseal attempt to cancel.
 type CancelUnsealRequest struct {
 	Attempt string `json:"-" query:"attempt" is:"required"`

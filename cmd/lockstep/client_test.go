@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/rest"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -245,6 +246,10 @@ func (n *node) Health() sys.Health {
 		h.Reason = "sealed"
 	}
 	return h
+}
+
+func (n *node) UnsealRecipients() (*wire.UnsealRecipientsAnswer, error) {
+	return &wire.UnsealRecipientsAnswer{}, nil
 }
 
 func (n *node) SealStatus() sys.SealStatus {

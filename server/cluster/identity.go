@@ -120,7 +120,18 @@ func (i *Identity) Check(p transport.Peer) error {
 // the function set by Hint. These may disagree, for example after the node has moved. In that case successive calls
 // cycle through the addresses.
 func (i *Identity) Resolve(name string) (string, error) {
-	var known []string
+	known := i.addresses(name)
+	if len(known) == 0 {
+		return "", rpc.Errorf(rpc.KindNotFound, "the address of node %s is unknown", name)
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.resolveCounts[name]++
+	return known[i.resolveCounts[name]%len(known)], nil
+}
+
+// addresses returns everything that Resolve may return for a name.
+func (i *Identity) addresses(name string) (known []string) {
 	add := func(addr string) {
 		if addr != "" && !slices.Contains(known, addr) {
 			known = append(known, addr)
@@ -139,13 +150,7 @@ func (i *Identity) Resolve(name string) (string, error) {
 			add(p.Addr)
 		}
 	}
-	if len(known) == 0 {
-		return "", rpc.Errorf(rpc.KindNotFound, "the address of node %s is unknown", name)
-	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.resolveCounts[name]++
-	return known[i.resolveCounts[name]%len(known)], nil
+	return known
 }
 
 // Hint sets an additional source of addresses for Resolve.

@@ -51,6 +51,16 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	return members, nil
 }
 
+// PeerAddrs returns the addresses that this node may dial for each member that it knows, including itself. Trusted
+// accepts no other member.
+func (n *Node) PeerAddrs() map[string][]string {
+	all := map[string][]string{}
+	for _, s := range n.raft.Servers() {
+		all[string(s.Address)] = n.id.addresses(string(s.Address))
+	}
+	return all
+}
+
 // Census counts the members and the voters that this node knows, and reports whether it is a healthy voter itself.
 func (n *Node) Census() (members, voters int, votes bool) {
 	for _, s := range n.raft.Servers() {

@@ -37,6 +37,8 @@ type Collector struct {
 	unlisted  bool  // the cluster refused to list its members; asking again could trigger a back-off
 	Yes       *bool // the command's --yes flag; nil if it has none
 	hasTicket bool  // whether the cluster has collected enough shares and returned a ticket in their place
+
+	recipients []string // what SayRecipients printed last
 }
 
 // AddFlags adds the --collect and --preview flags and their help text to a ceremony command. Call it after cli.Calls,
@@ -83,6 +85,7 @@ func (g *Collector) Shares(ctx context.Context, c *client.Client, args []string,
 		if err != nil {
 			return nil, err
 		}
+		g.SayRecipients(ctx, c)
 		return ReadEnough(g.App, args, n)
 	}
 	if _, _, err := g.WriteOptions(); err != nil { // Validate the options before the share is submitted.

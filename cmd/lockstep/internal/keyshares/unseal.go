@@ -29,7 +29,7 @@ const (
 // AddUnsealFlag adds --unseal to a command that has the flags of AddFlags, and calls Unseal.
 func (g *Collector) AddUnsealFlag(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&g.unseal, "unseal", false, "also unseal the nodes with the same shares; not with --collect")
-	cmd.Annotations[cli.OperationKey] += " Unseal"
+	cmd.Annotations[cli.OperationKey] += " Unseal UnsealRecipients"
 	return cmd
 }
 
@@ -47,6 +47,7 @@ func (g *Collector) Unseal(ctx context.Context, addr string, shares []kms.Sensit
 	var own *client.Health
 	c, err := g.ConnectTo([]string{addr})
 	if err == nil {
+		g.SayRecipients(ctx, c) // The ceremony may have changed the members.
 		done := g.PrintIfSlow(SlowUnseal)
 		_, err = Submit(ctx, c, client.UnsealRequest{Cluster: true}, shares)
 		done()

@@ -189,6 +189,7 @@ func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, a
 	if !f.CanAsk() || f.Collect || len(args) > 0 {
 		return f.Shares(ctx, c, args, q, func() (int, error) { return 0, nil })
 	}
+	f.SayRecipients(ctx, c)
 	// The node checks each share as it is typed. It also tells the threshold only then, if it has heard no leader since
 	// its start.
 	var all []kms.SensitiveString

@@ -31,7 +31,10 @@ machine can see arguments while the command runs.
 
 With --cluster, the node that receives the shares relays them to every sealed node. This works even if the receiving
 node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. If a node did not
-receive every share, the command fails when you submit the last required share.`,
+receive every share, the command fails when you submit the last required share.
+
+Before it asks for a share, --cluster prints the other nodes and their peer addresses. Stop if you do not recognize an
+address: a copy of a node's disk can receive shares in that node's place.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -42,15 +45,18 @@ receive every share, the command fails when you submit the last required share.`
 			if !r.Cluster {
 				return a.unsealOne(cmd.Context(), c, r, args)
 			}
-			shares, err := keyshares.Read(a.App, args)
-			if err != nil {
-				return err
-			}
 			addrs := a.skipLeftBehind(cmd.Context(), a.Addrs())
 			if len(addrs) < len(a.Addrs()) {
 				if c, err = a.ConnectTo(addrs); err != nil {
 					return err
 				}
+			}
+			for _, line := range keyshares.Recipients(cmd.Context(), c) {
+				a.Say(line)
+			}
+			shares, err := keyshares.Read(a.App, args)
+			if err != nil {
+				return err
 			}
 			var result unsealResult
 			done := a.PrintIfSlow(keyshares.SlowUnseal)
@@ -91,7 +97,7 @@ receive every share, the command fails when you submit the last required share.`
 	f := cmd.Flags()
 	f.BoolVar(&r.Cluster, "cluster", false, "forward the key share to every sealed node")
 	f.StringVar(&r.AttemptID, "attempt", "", "ID of the unseal attempt; fails if a different attempt is in progress")
-	return cli.Calls(cmd, "Unseal")
+	return cli.Calls(cmd, "Unseal", "UnsealRecipients")
 }
 
 // leftBehindWait is how long a node has to say that a failover left it behind.

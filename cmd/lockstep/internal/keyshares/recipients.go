@@ -1,0 +1,48 @@
+package keyshares
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+)
+
+const recipientsWait = 3 * time.Second
+
+// Recipients returns the lines that tell a share holder where relayed shares go. A copy of a node's disk has that
+// node's TLS key, so only its address gives it away. A failure becomes a line too, because it must not stop an unseal.
+func Recipients(ctx context.Context, c *client.Client) []string {
+	ctx, cancel := context.WithTimeout(ctx, recipientsWait)
+	defer cancel()
+	answer, err := c.UnsealRecipients(ctx)
+	switch {
+	case err != nil && (cli.IsTransient(err) || ctx.Err() != nil):
+		return []string{"The nodes that will receive the shares could not be listed: " + cli.OneLine(err)}
+	case err != nil:
+		return []string{"This node does not report which nodes will receive the shares. It may run an older release."}
+	case len(answer.Recipients) == 0:
+		return nil
+	}
+	lines := []string{answer.Node + " relays the shares to these nodes if they are sealed:"}
+	for _, r := range answer.Recipients {
+		lines = append(lines, r.Name+" at "+cmp.Or(strings.Join(r.Addrs, " or "), "an unknown address"))
+	}
+	return lines
+}
+
+// SayRecipients prints Recipients if --unseal was given, unless it has printed the same already.
+func (g *Collector) SayRecipients(ctx context.Context, c *client.Client) {
+	if !g.unseal {
+		return
+	}
+	if lines := Recipients(ctx, c); !slices.Equal(lines, g.recipients) {
+		g.recipients = lines
+		for _, line := range lines {
+			g.Say(line)
+		}
+	}
+}
