@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -208,6 +209,9 @@ func (n *node) renewAPI(now time.Time) error {
 // hasBadSignature detects a file that is being overwritten, which can parse as the new certificate with the old
 // signature. It judges only a renewal by the same known CA and algorithm: clients may verify what this node cannot.
 func hasBadSignature(current, next *x509.Certificate, cas [][]byte) bool {
+	if a := next.SignatureAlgorithm; fips140.Enforced() && (a == x509.SHA1WithRSA || a == x509.ECDSAWithSHA1) {
+		return false // Checking it would panic.
+	}
 	isSigned := func(c *x509.Certificate) bool {
 		return slices.ContainsFunc(cas, func(der []byte) bool {
 			ca, err := x509.ParseCertificate(der)

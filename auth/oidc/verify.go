@@ -3,6 +3,7 @@ package oidc
 import (
 	"cmp"
 	"context"
+	"crypto/fips140"
 	"crypto/x509"
 	"log/slog"
 	"net/http"
@@ -167,7 +168,10 @@ func (c *Claims) checkTimes(now time.Time, leeway time.Duration) error {
 
 func (v *Verifier) checkSignature(ctx context.Context, p *Provider, t *token) error {
 	// The library parses the header again. It may reject a header that readHeader ignores, such as an invalid jwk.
-	jws, err := jose.ParseSignedCompact(t.raw, algorithms)
+	// It also takes the SHA-1 thumbprint of a certificate in a jwk, which nothing uses and fips140=only would panic at.
+	var jws *jose.JSONWebSignature
+	var err error
+	fips140.WithoutEnforcement(func() { jws, err = jose.ParseSignedCompact(t.raw, algorithms) })
 	if err != nil {
 		return fail(Malformed, err, "The token's header cannot be read.")
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,8 @@ const (
 	rereadAfter        = time.Minute
 	renewTimeout       = time.Minute
 	maxCredentialBytes = 1 << 20 // size limit for a token, a profile file or a program's output
+	// A request is signed with "AWS4" and the secret, and under fips140=only an HMAC key below 112 bits panics.
+	minFIPSSecret = 112/8 - len("AWS4")
 )
 
 // ErrNoCredentials is returned when no source of credentials is configured.
@@ -50,6 +53,9 @@ func (env Env) Credentials() aws.CredentialsProvider {
 			// Do not wrap the cause. The caller could mistake an error from STS for an error from the service that it
 			// is calling.
 			return c, fmt.Errorf("%w: %s", fs.ErrPermission, err.Error())
+		case fips140.Enforced() && len(c.SecretAccessKey) < minFIPSSecret:
+			return aws.Credentials{}, fmt.Errorf("%w: under GODEBUG=fips140=only, the secret access key needs at "+
+				"least %d characters", fs.ErrPermission, minFIPSSecret)
 		case c.CanExpire:
 			c.Expires = c.Expires.Add(-min(renewBeforeExpiry, time.Until(c.Expires)/2))
 		default:

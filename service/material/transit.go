@@ -3,6 +3,7 @@ package material
 import (
 	"crypto"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/hkdf"
 	"crypto/hmac"
 	"crypto/rand"
@@ -141,8 +142,14 @@ func (k *Key) SignRSA(s RSAScheme, digest []byte) (signature []byte, err error) 
 	return signature, nil
 }
 
-// VerifyRSA verifies the signature of a digest with material of an RSA spec. A wrong one gives CodeInvalidSignature.
+// VerifyRSA verifies the signature of a digest with material of an RSA spec. A wrong one gives CodeInvalidSignature,
+// and a scheme that fips140=only forbids gives CodeUnsupported.
 func (k *Key) VerifyRSA(s RSAScheme, digest, signature []byte) (err error) {
+	// The library would panic without a hash, and call a valid signature with a long salt invalid.
+	if fips140.Enforced() && (s.Hash == 0 || !s.PKCS1 && s.SaltLength > s.Hash.Size()) {
+		return kms.Errorf(kms.CodeUnsupported,
+			"An RSA signature without a hash, or with a salt longer than its hash, is not available in FIPS mode.")
+	}
 	if err := k.rlockIfOpen(); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package filecmd
 
 import (
 	"context"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"io"
@@ -43,6 +44,9 @@ type result struct {
 func (j *job) run(ctx context.Context) error {
 	if err := j.checkFlags(); err != nil {
 		return err
+	}
+	if fips140.Enforced() { // Otherwise age fails midway, and an intact file seems to be damaged.
+		return errors.New("files use ChaCha20-Poly1305, which GODEBUG=fips140=only forbids: use fips140=on")
 	}
 	in := j.app.In
 	if !isStandard(j.in) {

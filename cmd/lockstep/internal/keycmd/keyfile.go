@@ -3,6 +3,7 @@ package keycmd
 import (
 	"bytes"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
@@ -254,7 +255,10 @@ func parseJWK(content []byte) (keyFile, error) {
 		}
 	}
 	var jwk jose.JSONWebKey
-	switch err := jwk.UnmarshalJSON(content); {
+	var err error
+	// The library takes the SHA-1 thumbprint of a certificate, which nothing uses and fips140=only would panic at.
+	fips140.WithoutEnforcement(func() { err = jwk.UnmarshalJSON(content) })
+	switch {
 	case members.Kty == "":
 		return keyFile{}, errOtherForm
 	case members.D == nil && members.K == nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -65,6 +66,10 @@ func parseRequest(raw []byte) (*x509.CertificateRequest, error) {
 		return nil, err
 	}
 	request, err := x509.ParseCertificateRequest(der)
+	if err == nil && fips140.Enforced() &&
+		(request.SignatureAlgorithm == x509.SHA1WithRSA || request.SignatureAlgorithm == x509.ECDSAWithSHA1) {
+		return nil, errors.New("is signed with SHA-1, which GODEBUG=fips140=only forbids: export it with SHA-256")
+	}
 	if err != nil || request.CheckSignature() != nil {
 		return nil, errors.New("is not a single signing request with a valid signature: export it again")
 	}

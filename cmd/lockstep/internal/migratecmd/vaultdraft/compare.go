@@ -2,6 +2,7 @@ package vaultdraft
 
 import (
 	"cmp"
+	"crypto/fips140"
 	"crypto/x509"
 	"encoding/json"
 	"maps"
@@ -102,7 +103,8 @@ func (m *Method) hasKeysOf(p kms.OIDCProviderEntry) bool {
 		return p.JWKS == "" && authorities(p.CACertificate) == authorities(m.Config.DiscoveryCA)
 	}
 	var set jose.JSONWebKeySet
-	_ = json.Unmarshal([]byte(p.JWKS), &set) // An unreadable set matches no keys.
+	// An unreadable set matches no keys. The library takes SHA-1 thumbprints, which fips140=only would panic at.
+	fips140.WithoutEnforcement(func() { _ = json.Unmarshal([]byte(p.JWKS), &set) })
 	want, got := map[string]bool{}, map[string]bool{}
 	for _, k := range set.Keys {
 		der, _ := x509.MarshalPKIXPublicKey(k.Key)
