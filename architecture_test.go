@@ -157,7 +157,7 @@ var privileges = []privilege{
 			"service/keys/schedule", "service/keys/usage.go", "service/merge/merge.go", "service/objects/fetches.go",
 			"service/merge/review.go", "service/approval/requests.go:Sweep", "service/gate/approval.go:UseApproval",
 			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go",
-			"service/merge/rejoin.go:remindFor"},
+			"service/merge/rejoin.go:remindFor", "service/operator/discard.go:completeDiscard"},
 	},
 	{
 		"read the catalog without a request",
@@ -175,7 +175,8 @@ var privileges = []privilege{
 		[]string{"fsm/command.go", "service/catalog/view.go:Delete", "service/gate/change.go:Delete",
 			"service/gate/change.go:Destroy", "server/ceremonies/init.go:firstTransaction",
 			"server/backup/backup.go:dropStagedParts", "server/backup/previous.go:liftFence",
-			"fsm/ancestors.go:DropAncestors", "service/catalog/approvals.go:PutApprovers"},
+			"fsm/ancestors.go:DropAncestors", "service/catalog/approvals.go:PutApprovers",
+			"service/catalog/discard.go"},
 	},
 	{
 		"change the approvers, or apply a setting without their approval",

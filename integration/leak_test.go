@@ -105,7 +105,8 @@ func TestAfterALeak(t *testing.T) {
 			_, ok := l.vault(n, http.MethodGet, "auth/token/lookup-self", token, "")
 			return ok
 		}}
-		for name, from := range map[string]*client.Client{"root": c.Client(), "user": first.ClientWith(keyOf(userKey))} {
+		owners := map[string]*client.Client{"root": c.Client(), "user": first.ClientWith(keyOf(userKey))}
+		for name, from := range owners {
 			s, err := from.GetSessionToken(background(t), &kms.GetSessionTokenRequest{})
 			check(t, err)
 			all[name+" session"] = l.identifies(client.Config{SessionToken: string(s.SessionToken)})
@@ -155,8 +156,8 @@ func TestAfterALeak(t *testing.T) {
 	l.byThePage("access-key delete", "USER", "ann", "ACCESS-KEY-ID", keyOf(userKey).AccessKeyID)
 	l.byThePage("role secret-id create", "ROLE", "app")
 	l.byThePage("role secret-id delete", "ROLE", "app", "ACCESSOR", l.member(secretID, "accessor"))
-	l.byThePage("key rotate alias/aws/kv")
 	l.byThePage("role revoke-sessions", "ROLE", "app")
+	l.byThePage("key rotate alias/aws/kv")
 	l.mustRun("lockstep secret put kv/db password=new --wait all", nil)
 	for _, all := range []credentials{leaked, early, late} {
 		expect("at the end", false, all, down)

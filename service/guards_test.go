@@ -304,7 +304,7 @@ func TestEveryReadIsRecorded(t *testing.T) {
 			`RestoreEpoch Barrier Term Keyring SealConfig SealToken OpenToken SealSession Session HasRetiredTerm
 			RequireLevel RequireLevelOfSetting Taken
 			Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering TokenEpoch TokenEpochEnded
-			PutApprovers`)
+			PutApprovers Discard PutDiscard`)
 	w, _ := st.NewestWorld(t, st.Options{})
 	raw, _ := kms.KeyIDBytes(w.CreateKey(w.Alice))
 	view := w.Catalog.View()

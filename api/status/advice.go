@@ -139,7 +139,7 @@ var Advice = map[string]string{
 		"again: 'lockstep operator rekey', then 'lockstep operator rekey finish --discard-old-keyring'. If records " +
 		"remain, the leader's log says why",
 	"discard_waiting": "start and unseal {}, and read the log if this persists. If a machine is lost, erase its " +
-		"disk and remove the node",
+		"disk and remove the node. A node that has rejoined since keeps a saved state for 30 days",
 	"config": "fix the reported problem, then run 'lockstep server --config FILE --check'",
 	"audit_damage": "keep the file and any copies of its records in other sinks; to check it again: " +
 		"'lockstep audit verify FILE'",

@@ -363,6 +363,12 @@ func (tt *commandTest) run(t *testing.T) {
 		strings.HasPrefix(tt.args, "secret destroy") && strings.Contains(stderr, "merge FILE --secret") {
 		stderr = ""
 	}
+	if tt.op == kms.OpDestructionStatus {
+		if !strings.HasPrefix(stderr, "\nNot tracked: ") {
+			t.Errorf("it does not say what it leaves out: %q", stderr)
+		}
+		stderr = ""
+	}
 	if code != 0 || stderr != "" || !strings.Contains(stdout, tt.table) {
 		t.Fatalf("%d %q %q", code, stdout, stderr)
 	}

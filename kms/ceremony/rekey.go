@@ -61,9 +61,9 @@ type (
 
 	// DiscardStatus is the progress of discarding the old keyring. Until it is dropped, OldKeys counts the records.
 	DiscardStatus struct {
-		BeganAt   time.Time  `json:"began_at"`
+		BeganAt   time.Time  `json:"began_at"`             // when the rekey was finished
 		DroppedAt *time.Time `json:"dropped_at,omitempty"` // when the cluster dropped the old keyring
-		// the nodes whose files may still hold the old keyring, including those that are sealed or do not respond
+		// the nodes whose files may still hold the old keyring, such as those that are sealed or do not respond
 		WaitingFor []string `json:"waiting_for,omitempty"`
 		Done       bool     `json:"done"` // whether no node has the old keyring in its log or snapshots
 		// whether backups may have resumed too early, so that the new shares open backups that hold the old keyring

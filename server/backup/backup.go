@@ -316,6 +316,10 @@ func checkRestoreAllowed(v *fsm.View) error {
 		return kms.Errorf(kms.CodeConflict, "A rekey is in progress. Run 'lockstep operator rekey finish' or "+
 			"'lockstep operator rekey cancel', then try again.")
 	}
+	if v.Discard().HoldsBackups(v.LogTime()) { // The saved state would contain the old keyring.
+		return kms.Errorf(kms.CodeConflict, "The old keyring is being discarded. Try again when 'lockstep operator "+
+			"rekey status' shows that it is dropped.")
+	}
 	return nil
 }
 

@@ -464,6 +464,9 @@ func TestBackupsWaitForADiscardedKeyring(t *testing.T) {
 			if err := n.save(c.Context(), archive.Name{}); !errors.Is(err, errDiscarding) {
 				c.Errorf("a backup that was already due: %v", err)
 			}
+			if checkRestoreAllowed(c.state.View()) == nil {
+				c.Error("a restore does not wait")
+			}
 			if dropped {
 				discard(fsm.Discard{Term: 2, Dropped: time.Now().UnixMilli()})
 			} else {

@@ -22,6 +22,10 @@ func (v *View) PutDiscard(d fsm.Discard) fsm.Write { return v.state.PutDiscard(d
 // such a token with any dates, so only the term is trusted.
 func (v *View) isDiscarded(term uint32) bool { return term < v.Discard().Term }
 
+func (v *View) endStoredToken(id fsm.ID) (fsm.Write, error) {
+	return v.Delete(fsm.Ref{Kind: fsm.KindStoredToken, ID: id}, &kms.StoredToken{Schema: 1})
+}
+
 // resealTombstone keeps the revision, so that the state machine replaces only the body.
 func (v *View) resealTombstone(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 	b := v.session.barrier

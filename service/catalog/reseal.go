@@ -55,7 +55,7 @@ func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 		return v.resealTombstone(ref, r)
 	}
 	if ref.Kind == fsm.KindStoredToken && v.isDiscarded(r.Term) {
-		return v.Delete(ref, &kms.StoredToken{Schema: 1})
+		return v.endStoredToken(ref.ID)
 	}
 	if ref.Kind == fsm.KindAuditAnchor {
 		a, err := v.openAnchor(ref, r)

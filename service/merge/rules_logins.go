@@ -188,5 +188,5 @@ var tokenRule = rule{
 
 func (c *comparison) isUsable(t *kms.StoredToken) bool {
 	s, err := auth.DecodeSession(t.Session)
-	return err == nil && !c.r.View.TokenEpochEnded(t.Epoch, s.Counted)
+	return err == nil && !c.r.View.TokenEpochEnded(t.Epoch, s.Counted) && t.Created >= c.r.View.Discard().Began
 }

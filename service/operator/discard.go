@@ -56,7 +56,11 @@ func discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err error) {
 	}
 	copies, members, err := askCopies(r)
 	for _, m := range members {
-		erased := func(c ceremony.Copies) bool { return c.Node == m.Name && c.Erased == d.Began }
+		erased := func(c ceremony.Copies) bool {
+			// A rejoin may have set the node's files aside before they were rewritten.
+			since := func(s ceremony.FormerState) bool { return s.Since.UnixMilli() >= d.Began }
+			return c.Node == m.Name && c.Erased == d.Began && !slices.ContainsFunc(c.Former, since)
+		}
 		if !slices.ContainsFunc(copies, erased) {
 			s.WaitingFor = append(s.WaitingFor, m.Name)
 		}

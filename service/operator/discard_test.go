@@ -97,9 +97,14 @@ func TestDiscardWaitsForEveryNode(t *testing.T) {
 	erased := servicetest.Faults{Copies: ceremony.Copies{Erased: c.State().Discard().Began}}
 	c.SetFaults(erased)
 	c.second.SetFaults(erased)
-	reseal()
-	if s := c.status(t).Discard; s.Done || s.Overdue || !reflect.DeepEqual(s.WaitingFor, []string{c.third.Name}) {
-		t.Fatalf("%+v", s)
+	rejoined := erased
+	rejoined.Copies.Former = []ceremony.FormerState{{Since: kms.Time(c.Now())}}
+	for _, third := range []servicetest.Faults{{}, rejoined} {
+		c.third.SetFaults(third)
+		reseal()
+		if s := c.status(t).Discard; s.Done || s.Overdue || !reflect.DeepEqual(s.WaitingFor, []string{c.third.Name}) {
+			t.Fatalf("%+v", s)
+		}
 	}
 	c.third.SetFaults(erased)
 	reseal()
@@ -167,7 +172,10 @@ func TestOverdueDiscardAllowsAnotherRekey(t *testing.T) {
 	if c.Advance(time.Hour); !c.status(t).Discard.Overdue {
 		t.Error("it is not overdue")
 	}
-	c.Must(t, c.Root, kms.OpRekeyFinish, discardWith(c.Must(t, c.Root, kms.OpRekey, again).(*ceremony.RekeyAnswer)))
+	made = c.Must(t, c.Root, kms.OpRekey, again).(*ceremony.RekeyAnswer)
+	_, err = c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
+	servicetest.Want(t, "without the flag", err, kms.CodeConflict)
+	c.Must(t, c.Root, kms.OpRekeyFinish, discardWith(made))
 	if c.status(t).Discard.Overdue {
 		t.Error("it is still overdue")
 	}

@@ -38,6 +38,10 @@ func FinishTerms(r *gate.Request, p *ceremony.PendingRekey, discard bool) (cerem
 	if discard {
 		return ceremony.DiscardTerms(p), checkCanDiscard(r, p)
 	}
+	if r.View.Discard().Pending() && !p.SharesOnly { // Its sessions would end without notice.
+		return ceremony.Terms{}, kms.Errorf(kms.CodeConflict, "The last rekey has not dropped its old keyring yet, "+
+			"so this one must discard the keyring too. Add --discard-old-keyring.")
+	}
 	return ceremony.FinishTerms(p), nil
 }
 

@@ -56,6 +56,17 @@ func (e *eraser) open(store *storage.LogStore) error {
 	return err
 }
 
+func (e *eraser) store(store *storage.LogStore, next rewrite) error {
+	note, err := binary.Append(nil, binary.BigEndian, next)
+	if err != nil {
+		return err
+	}
+	if err = store.SetNote(rewriteKey, note); err == nil {
+		e.last.Store(&next)
+	}
+	return err
+}
+
 func (e *eraser) signal() {
 	select {
 	case e.wake <- struct{}{}:
@@ -117,6 +128,12 @@ func (n *Node) eraseWhenDue() {
 func (n *Node) erase() (wait time.Duration, err error) {
 	next := *n.eraser.last.Load()
 	if n.keepsDiscardedKeys() {
+		if next.Discard != 0 { // A restart would forget why the files must be rewritten again.
+			next.Discard = 0
+			if err := n.eraser.store(n.store, next); err != nil {
+				return 0, err
+			}
+		}
 		if compacted, err := n.compactPastDiscard(); !compacted {
 			return 0, err
 		}
@@ -133,7 +150,7 @@ func (n *Node) erase() (wait time.Duration, err error) {
 }
 
 // compactPastDiscard reports whether the snapshots and the log's entries are all from after the old keys were dropped.
-// Each call takes at most one snapshot. New snapshots displace the old ones, so the node always has one to fall back to.
+// Each call takes at most one snapshot. New snapshots displace the old ones, so a fallback always remains.
 func (n *Node) compactPastDiscard() (bool, error) {
 	v, goal := n.fsm.View(), &n.eraser.goal
 	if d := v.Discard(); d.Dropped == 0 { // A restore or another rekey has come in between.
@@ -162,6 +179,9 @@ func (n *Node) compactPastDiscard() (bool, error) {
 // rewriteLog rewrites the log's file, and then stores next with the new bounds.
 func (n *Node) rewriteLog(next rewrite) (err error) {
 	began, now := n.cfg.Boot(), n.fsm.View().LogTime()
+	defer func() {
+		n.eraser.notBefore = n.cfg.Boot() + max(minRewritePause, rewritePauseFactor*(n.cfg.Boot()-began))
+	}()
 	if next.First, err = n.store.FirstIndex(); err != nil {
 		return err
 	}
@@ -174,14 +194,5 @@ func (n *Node) rewriteLog(next rewrite) (err error) {
 	if err := n.store.Rewrite(); err != nil {
 		return err
 	}
-	note, err := binary.Append(nil, binary.BigEndian, next)
-	if err != nil {
-		return err
-	}
-	if err := n.store.SetNote(rewriteKey, note); err != nil {
-		return err
-	}
-	n.eraser.last.Store(&next)
-	n.eraser.notBefore = n.cfg.Boot() + max(minRewritePause, rewritePauseFactor*(n.cfg.Boot()-began))
-	return nil
+	return n.eraser.store(n.store, next)
 }

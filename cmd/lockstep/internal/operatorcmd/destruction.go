@@ -218,8 +218,8 @@ last copy of other keys. To check, run
 it is merged. To merge it, run 'lockstep operator site rejoin SITE --unseal'.`},
 	{string(ceremony.KeyringPresent), `The current key shares decrypt every copy of this key. To end that, run
 'lockstep operator rekey', and finish it with --discard-old-keyring.`},
-	{string(ceremony.KeyringReplaced), `The current key shares decrypt every copy of this key. Unless this rekey discards
-the old keyring, backups that are taken now keep it. 'lockstep operator rekey
-status' shows the progress.`},
+	{string(ceremony.KeyringReplaced), `The current key shares decrypt every copy of this key. Backups keep the old
+keyring until it is dropped, unless the rekey was finished with
+--discard-old-keyring. 'lockstep operator rekey status' shows the progress.`},
 	{string(ceremony.KeyringGone), `Older logs, snapshots and backups still contain the old keyring keys.`},
 }
