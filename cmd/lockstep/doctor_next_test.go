@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func TestDoctorWithoutQuorum(t *testing.T) {
@@ -69,5 +70,23 @@ func TestDoctorAdvisesAMergeBeforeARelease(t *testing.T) {
 		Reminders: []kms.Finding{{Check: status.BackupAhead}}}
 	if got := d.Causes(); len(got) != 2 || got[0].Check != status.BackupAhead {
 		t.Error(got)
+	}
+}
+
+func TestUnfinishedDiscardIsReported(t *testing.T) {
+	dropped := new(time.Now().Add(-time.Hour))
+	for want, d := range map[string]*ceremony.DiscardStatus{
+		"finish --discard-old-keyring": {Overdue: true},
+		"node-2":                       {DroppedAt: dropped, WaitingFor: []string{"node-2"}},
+	} {
+		n := &node{answers: map[*kms.Operation]any{kms.OpRekeyStatus: &ceremony.RekeyStatusAnswer{Discard: d}}}
+		for _, line := range []string{"doctor", "operator rekey status"} {
+			_, out, _ := lockstep(t, serve(t, n), "", strings.Fields(line)...)
+			out = strings.Join(strings.Fields(out), " ")
+			if !strings.Contains(out, want) || d.Overdue == strings.Contains(out, "node-2") ||
+				!strings.Contains(strings.ToLower(out), "keyring") {
+				t.Errorf("%s: %s", line, out)
+			}
+		}
 	}
 }

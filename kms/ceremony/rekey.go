@@ -34,7 +34,7 @@ type (
 	KeySharesRequest struct {
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 		// Only for finishing a rekey: end all sessions and tokens, and remove the old keyring from every node.
-		DiscardOldKeyring bool `json:"discard_old_keyring,omitempty" is:"noted"`
+		DiscardOldKeyring bool `json:"discard_old_keyring,omitempty" is:"noted" since:"6"`
 	}
 
 	// RekeyStatusAnswer describes the current set of key shares and any pending set that will replace it.

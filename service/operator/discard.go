@@ -58,7 +58,7 @@ func discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err error) {
 	for _, m := range members {
 		erased := func(c ceremony.Copies) bool {
 			// A rejoin may have set the node's files aside before they were rewritten.
-			since := func(s ceremony.FormerState) bool { return s.Since.UnixMilli() >= d.Began }
+			since := func(s ceremony.FormerState) bool { return s.Since.Unix() >= d.Began/1000 }
 			return c.Node == m.Name && c.Erased == d.Began && !slices.ContainsFunc(c.Former, since)
 		}
 		if !slices.ContainsFunc(copies, erased) {
