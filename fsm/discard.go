@@ -57,6 +57,12 @@ func (d Discard) HoldsBackups(now int64) bool {
 	return d.Pending() && max(now-d.Began, d.Began-now) < MaxDiscardWait
 }
 
+// Urgent reports whether the leader should work on d without its usual pauses. That lasts a minute beyond the drop, in
+// which the nodes that are up report that they are done.
+func (d Discard) Urgent(now int64) bool {
+	return d.HoldsBackups(now) || d.Dropped != 0 && !d.Done && max(now-d.Dropped, d.Dropped-now) < 60_000
+}
+
 // Overdue reports whether backups may have resumed before the old keys were dropped.
 func (d Discard) Overdue(now int64) bool {
 	if d.Pending() {

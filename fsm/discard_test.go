@@ -55,6 +55,13 @@ func TestDiscardHoldsBackupsForAnHour(t *testing.T) {
 	}
 }
 
+func TestDiscardIsUrgentUntilTheNodesHaveReported(t *testing.T) {
+	d := Discard{Term: 2, Began: 1, Dropped: 2}
+	if !d.Urgent(1000) || d.Urgent(100_000) || (Discard{Term: 2, Dropped: 2, Done: true}).Urgent(3) {
+		t.Error("want urgency only in the minute after the drop")
+	}
+}
+
 func TestDiscardRecord(t *testing.T) {
 	n := newNode(t)
 	w := n.View().PutDiscard(Discard{Term: 2, Dropped: 300, Done: true})

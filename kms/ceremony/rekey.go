@@ -44,7 +44,7 @@ type (
 		Pending   *PendingRekey `json:"pending,omitempty"`  // the rekey in progress; absent if there is none
 		OldKeys   *OldKeys      `json:"old_keys,omitempty"` // the keys that a rekey replaced; absent if none remain
 
-		// the last rekey that discarded the old keyring; absent if there was none
+		// the last rekey that discarded the old keyring; absent if there was none, or it is done and another followed
 		Discard *DiscardStatus `json:"discard,omitempty"`
 
 		// the key shares submitted so far for starting or finishing a rekey

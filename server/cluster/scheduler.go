@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// urgentInterval replaces Timing.Schedule while backups wait for the jobs to discard an old keyring.
+// urgentInterval replaces Timing.Schedule while the jobs discard an old keyring.
 const urgentInterval = time.Second
 
 // job is a function that the leader runs periodically.
@@ -27,7 +27,7 @@ func (n *Node) Schedule(name string, run func(ctx context.Context) error) {
 // runJobs starts the scheduled jobs if they are due and mayRunJobs allows it.
 func (n *Node) runJobs(g *leadership) {
 	now, interval := n.clock.Boot(), n.timing.Schedule
-	if v := n.fsm.View(); v.Discard().HoldsBackups(v.LogTime()) {
+	if v := n.fsm.View(); v.Discard().Urgent(v.LogTime()) {
 		interval = min(interval, urgentInterval)
 	}
 	g.mu.Lock()

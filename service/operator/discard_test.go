@@ -90,7 +90,8 @@ func TestDiscardSurvivesInterruptions(t *testing.T) {
 
 func TestDiscardWaitsForEveryNode(t *testing.T) {
 	c := newDiscarding(t)
-	c.Must(t, c.Root, kms.OpRekeyFinish, discardWith(c.begin(t, false)))
+	made := c.begin(t, false)
+	c.Must(t, c.Root, kms.OpRekeyFinish, discardWith(made))
 	reseal := func() { servicetest.Want(t, "reseal", c.Reseal(t.Context()), "") }
 	reseal()
 	reseal()
@@ -111,6 +112,12 @@ func TestDiscardWaitsForEveryNode(t *testing.T) {
 	c.third.SetFaults(servicetest.Faults{})
 	if s := c.status(t).Discard; !s.Done || s.WaitingFor != nil {
 		t.Fatalf("a later outage has undone it: %+v", s)
+	}
+	again := c.Must(t, c.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: made.Shares})
+	pending := c.status(t).Discard
+	c.Must(t, c.Root, kms.OpRekeyFinish, finishWith(again.(*ceremony.RekeyAnswer).Shares...))
+	if pending != nil || c.status(t).Discard != nil {
+		t.Error("a plain rekey seems to have discarded its keyring")
 	}
 }
 

@@ -258,6 +258,11 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	if answer.Discard, err = discardStatus(r); err != nil {
 		return nil, err
 	}
+	// An earlier success must not pass for the result of a later rekey.
+	superseded := answer.Pending != nil || r.View.Term() > r.View.Discard().Term
+	if d := answer.Discard; superseded && d != nil && d.Done && !d.Overdue {
+		answer.Discard = nil
+	}
 	for _, c := range rekeyCollections(r) {
 		c.ID = "" // Hide the ID, because a caller who knows it could cancel the collection of shares.
 		answer.Collections = append(answer.Collections, c)
@@ -377,6 +382,10 @@ func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64,
 // finishRekey replaces the current seal configuration with the pending one.
 func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, error) {
 	pending, next, err := pendingRekey(r)
+	if q.DiscardOldKeyring && kms.CodeOf(err) == kms.CodeNotFound {
+		return nil, kms.Errorf(kms.CodeNotFound, "No rekey is in progress, so this request has discarded nothing and "+
+			"ended no session. To start one, run 'lockstep operator rekey'.")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -498,7 +507,8 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 	}
 	if len(refusing) > 0 {
 		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, so the rekey would seal that "+
-			"node. Nothing was changed. Check that node's log or seal the node, then submit the shares again.",
+			"node. Nothing was changed. If the node has just stopped, wait a few seconds. Otherwise, check its log or "+
+			"seal it. Then submit the shares again.",
 			strings.Join(refusing, ", "))
 	}
 	if taken <= len(given.unreachable) {

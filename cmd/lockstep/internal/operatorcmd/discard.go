@@ -29,6 +29,7 @@ func printOldKeys(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 		return
 	case d.Done:
 		cli.Row(w, "KEYRING", "discarded on every node, by the rekey of "+d.BeganAt.Format(time.RFC3339))
+		cli.Row(w, "NOTE", "the old shares still open older backups and saved states")
 	case d.DroppedAt != nil:
 		cli.Row(w, "KEYRING", "dropped; each node is rewriting its snapshots and log")
 		cli.Row(w, "WAITING FOR", strings.Join(d.WaitingFor, ", ")+" (each must be running and unsealed)")

@@ -262,7 +262,7 @@ progress. Without the flag, sessions stay valid, and the new shares also decrypt
 func (a commands) confirmFinish(p *ceremony.PendingRekey, discard bool) error {
 	var warning, action string
 	if discard {
-		warning, action = "Every session and token will end. ", "finish"
+		warning, action = "Every session and token will end.\n", "finish"
 	}
 	if p != nil && len(p.Missing) > 0 {
 		warning += "Nobody has confirmed receipt of share " + keyshares.FormatNumbers(p.Missing) + ". A lost share " +
