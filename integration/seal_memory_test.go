@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server"
 )
 
 // This test is not parallel, because it reads a counter of the whole process.
@@ -18,7 +19,8 @@ func TestSealReleasesMemory(t *testing.T) {
 		metrics.Read(sample)
 		return sample[0].Value.Uint64()
 	}
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1,
+		Hooks: func(_ int, h *server.TestHooks) { h.SharesProcess = false }})
 	before := forced()
 	_, err := c.Client().Seal(background(t), &kms.SealRequest{})
 	check(t, err)

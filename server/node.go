@@ -89,6 +89,8 @@ type node struct {
 
 	limitMeter limitMeter
 	backlog    backlogMeter
+
+	sharesProcess bool // see TestHooks
 }
 
 // lockBarrier acquires the lock that serializes sealing and unsealing. The lock is a channel, because the simulated
@@ -561,7 +563,7 @@ func (n *node) sealMember(ctx context.Context, name string) error {
 // and then wipes all secrets. A node that is already sealed still discards its shares. The last parameter names the
 // node that received the seal request.
 func (n *node) sealLocal(ctx context.Context, by string) {
-	defer releaseMemorySoon()
+	defer n.releaseMemorySoon()
 	n.relay.Drop()
 	n.sealHistory.record(n.unsealer.Close)
 	defer n.collector.Wipe("the node was sealed")

@@ -13,7 +13,7 @@ import (
 // sealAfterRestore seals the node after a restore has replaced the state. The node's memory still holds the old state,
 // and the restored state may use different keys.
 func (n *node) sealAfterRestore() {
-	defer releaseMemorySoon()
+	defer n.releaseMemorySoon()
 	n.relay.Drop()
 	n.sealHistory.record(n.unsealer.Close)
 	defer n.collector.Wipe("the cluster was restored")

@@ -52,6 +52,7 @@ type TestHooks struct {
 	DialCollector func() (net.Conn, error) // connects the syslog sinks
 	Applied       func(*fsm.Txn)           // see fsm.Options
 	BootID        string                   // see audit.Options
+	SharesProcess bool                     // a seal forces no garbage collection, which would stall the other nodes
 }
 
 // Server is one node. Create it with New, then call Run once.

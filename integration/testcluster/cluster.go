@@ -261,7 +261,7 @@ func (n *Node) TryStart() error {
 // startInProcess starts the node inside the test process. The caller holds mu.
 func (n *Node) startInProcess(log *os.File) error {
 	hooks := server.TestHooks{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer),
-		Timing: FastTiming, Probe: n.c.raft.Probe(n.Name)}
+		Timing: FastTiming, Probe: n.c.raft.Probe(n.Name), SharesProcess: true}
 	if n.c.o.Hooks != nil {
 		n.c.o.Hooks(n.i, &hooks)
 	}

@@ -132,6 +132,8 @@ func (p *process) run(running, patient context.Context, cfg config.Node, hooks s
 func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 	network := p.world.net
 	s := server.TestHooks{
+		SharesProcess: true,
+
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
 		APIListener: apiListener{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
 		VaultListener: apiListener{network.Listen(p.host + chaos.VaultPort), p},
