@@ -18,9 +18,9 @@ import (
 const (
 	rewriteKey = "lockstep.rewritten"
 
-	// A rewrite is followed by a pause of rewritePauseFactor times its duration, and at least minRewritePause.
-	minRewritePause    = 10 * time.Second
-	rewritePauseFactor = 100
+	// A pause follows each rewrite, so that rewriting copies at most rewriteRate bytes per second on average.
+	minRewritePause = 10 * time.Second
+	rewriteRate     = 100 << 10
 
 	eraseStep     = time.Second // between two steps of erasing a discarded keyring; followers catch up meanwhile
 	maxEraseRetry = time.Minute
@@ -178,9 +178,10 @@ func (n *Node) compactPastDiscard() (bool, error) {
 
 // rewriteLog rewrites the log's file, and then stores next with the new bounds.
 func (n *Node) rewriteLog(next rewrite) (err error) {
-	began, now := n.cfg.Boot(), n.fsm.View().LogTime()
+	now := n.fsm.View().LogTime()
 	defer func() {
-		n.eraser.notBefore = n.cfg.Boot() + max(minRewritePause, rewritePauseFactor*(n.cfg.Boot()-began))
+		size, _ := storage.LogSize(n.cfg.Dir.Path()) // If that fails, so does the next rewrite, before it copies.
+		n.eraser.notBefore = n.cfg.Boot() + max(minRewritePause, time.Duration(size/rewriteRate)*time.Second)
 	}()
 	if next.First, err = n.store.FirstIndex(); err != nil {
 		return err
