@@ -12,13 +12,16 @@ import (
 // Random generates the schedule for a seed. Independently drawn faults rarely combine into anything dangerous, so
 // Random draws stories instead. A story is a sequence of steps for a realistic failure or maintenance task, and up to
 // four stories overlap. For every fifth seed, Random returns the schedule of Careless, and for every twentieth that of
-// Sites.
+// Sites. One in fifty is that of Discarding.
 func Random(seed uint64) Schedule {
 	if seed%5 == 0 {
 		return Careless(seed)
 	}
 	if seed%20 == 19 {
 		return Sites(seed)
+	}
+	if seed%50 == 48 {
+		return Discarding(seed)
 	}
 	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
 	a := &scheduleBuilder{Rand: rand.New(rand.NewPCG(seed, 0))}
