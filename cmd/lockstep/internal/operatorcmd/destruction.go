@@ -46,8 +46,10 @@ For a key that was deleted earlier, specify KEY, and the command finds the delet
 			if err != nil {
 				return err
 			}
-			defer fmt.Fprint(a.Err, "\n"+notTracked+"\n") // Scripts read the tables.
+			var note string
+			defer func() { fmt.Fprint(a.Err, note) }() // It follows the tables, which scripts read. JSON gets none.
 			return a.Print(s, func(w io.Writer) {
+				note = "\n" + notTracked + "\n"
 				if r.KeyID == "" {
 					printDeletedKeys(w, s)
 					return
