@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// handshakesPerCore is how many TLS handshakes may be ready to run. One takes 0.3 ms with a P-256 certificate, and 6 ms
-// with RSA 4096, so together they delay other work by less than a Raft timeout.
+// handshakesPerCore is how many TLS handshakes may be ready to run. Together they must delay other work by less than a
+// Raft timeout, even with an RSA 4096 certificate. bench/README.md has the measurements.
 const handshakesPerCore = 8
 
 // maxHandshakeWait is less than the 10 s that nodes and most clients allow for a handshake. Otherwise a long queue
