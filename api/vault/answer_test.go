@@ -36,11 +36,11 @@ func TestTunedSettingCannotReplaceTheEnvelope(t *testing.T) {
 func TestIndexFindsTheSameRouteAsAScan(t *testing.T) {
 	d := New(Config{})
 	variable := regexp.MustCompile(`\{.*?\}`)
-	for _, rt := range d.routes {
+	for _, rt := range allRoutes() {
 		own, rest, _ := strings.Cut(rt.path, "/")
 		for _, first := range []string{own, "sys", "auth", "transit", "kv", anyMount, ""} {
 			path := first + "/" + variable.ReplaceAllString(rest, "data")
-			want, _ := firstMatch(d.routes, path)
+			want, _ := firstMatch(allRoutes(), path)
 			if got, _ := firstMatch(d.index.candidates(first), path); got.path != want.path {
 				t.Errorf("%s: got %q, want %q", path, got.path, want.path)
 			}

@@ -90,7 +90,7 @@ func survivesAttack(t *testing.T, approvals bool, attack func(caller)) bool {
 }
 
 func TestNoRouteDestroysWithoutApproval(t *testing.T) {
-	routes := append(New(Config{}).routes, route{version1Route.path, verbs{}})
+	routes := append(allRoutes(), route{version1Route.path, verbs{}})
 	for verb := range version1Verbs {
 		routes[len(routes)-1].verbs[verb] = nil
 	}

@@ -50,7 +50,7 @@ func TestCapabilitiesAreThoseOfThePolicies(t *testing.T) {
 }
 
 func TestCapabilitiesNameRoutes(t *testing.T) {
-	routes := append(New(Config{}).routes, version1Route)
+	routes := append(allRoutes(), version1Route)
 	for path := range capabilities {
 		if !slices.ContainsFunc(routes, func(rt route) bool { return rt.path == path }) {
 			t.Errorf("there is no route %s", path)

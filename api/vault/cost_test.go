@@ -39,7 +39,7 @@ func TestEveryRouteHasABoundedCost(t *testing.T) {
 	for verb := range version1Verbs {
 		version1.verbs[verb] = nil
 	}
-	for _, rt := range append(slices.Clone(d.routes), ambiguous, version1) {
+	for _, rt := range append(allRoutes(), ambiguous, version1) {
 		path := "/v1/" + strings.NewReplacer("?}", "}", "...}", "}").Replace(rt.path)
 		var fields []costtest.Field
 		for _, name := range regexp.MustCompile(`\{\w+\}`).FindAllString(path, -1) {

@@ -49,15 +49,18 @@ type Door struct {
 	shared           *door.Door
 	maxPlaintext     int
 	defaultPlaintext int
-	routes           []route
-	index            routeIndex // of routes
+	index            routeIndex
+}
+
+// allRoutes returns the routes in the order in which they are matched.
+func allRoutes() []route {
+	return slices.Concat(systemRoutes, mountRoutes, toolRoutes, tokenRoutes, transitRoutes, hashRoutes, kvRoutes)
 }
 
 // New returns the door.
 func New(c Config) *Door {
-	routes := slices.Concat(systemRoutes, mountRoutes, toolRoutes, tokenRoutes, transitRoutes, hashRoutes, kvRoutes)
 	return &Door{service: c.Service, node: c.Node, shared: c.Door,
-		maxPlaintext: c.MaxPlaintext, defaultPlaintext: c.DefaultPlaintext, routes: routes, index: indexRoutes(routes)}
+		maxPlaintext: c.MaxPlaintext, defaultPlaintext: c.DefaultPlaintext, index: indexRoutes(allRoutes())}
 }
 
 // Handler returns the handler of the door's listener.

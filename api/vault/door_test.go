@@ -211,7 +211,7 @@ func samplePath(rt route) string {
 
 func TestStrangersAreRefusedAndRecordedOnEveryRoute(t *testing.T) {
 	c := newCaller(t).withToken("")
-	for _, rt := range New(Config{}).routes {
+	for _, rt := range allRoutes() {
 		status := 403
 		switch {
 		case rt.path == "sys/health" || rt.path == "sys/seal-status" || rt.path == "sys/init" ||
@@ -231,7 +231,7 @@ func TestStrangersAreRefusedAndRecordedOnEveryRoute(t *testing.T) {
 }
 
 func FuzzRequest(f *testing.F) {
-	routes := New(Config{}).routes
+	routes := allRoutes()
 	for i := range routes {
 		f.Add(uint8(i), `{"plaintext":"aGk=","input":"","bits":"128","ttl":"1d","signature":"vault:v0:AA=="}`)
 		f.Add(uint8(i), `{"batch_input":[{"ciphertext":"vault:v1:AA==","context":"AA=="},{"context":1}]}`)

@@ -16,7 +16,7 @@ func TestDeadTokensAreInvalidOnEveryRoute(t *testing.T) {
 	check := func(tokens ...caller) {
 		t.Helper()
 		for _, c := range tokens {
-			for _, rt := range New(Config{}).routes {
+			for _, rt := range allRoutes() {
 				for verb := range rt.verbs {
 					if c.withToken("").send(verb, samplePath(rt), "").Code == 403 {
 						c.send(verb, samplePath(rt), "").is(403, deadToken)
