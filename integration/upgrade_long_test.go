@@ -76,8 +76,11 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 			return err
 		})
 	}
+	u.checkFolderReport(order[0], release, 1)
 	u.swapBinary(order[0], before)
+	u.checkFolderReport(order[0], release, 2)
 	u.swapBinary(order[0], now)
+	u.checkFolderReport(order[0], release, 3)
 	if release == level.Newest { // There is no higher level to raise to.
 		u.end()
 		return
@@ -119,6 +122,33 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	u.leftBehind(order[0], before, now, false)
 	u.leftBehind(order[1], before, now, true)
 	u.end()
+}
+
+// checkFolderReport reads one more secret on a node, and expects its folder's audit report to count all such reads.
+// The index's folder filters wait for no level, so they must survive a release that does not maintain them.
+func (u *upgrade) checkFolderReport(n *testcluster.Node, release, reads int) {
+	u.t.Helper()
+	if release < 5 { // It cannot search a folder.
+		return
+	}
+	name := fmt.Sprint("kv/shop/", reads)
+	c := n.Client()
+	_, err := c.PutSecret(background(u.t), &kms.PutSecretRequest{Name: name, Value: []byte("{}")})
+	check(u.t, err)
+	_, err = c.GetSecret(background(u.t), &kms.GetSecretRequest{Name: name})
+	check(u.t, err)
+	u.c.Eventually(30*time.Second, fmt.Sprint("the report counts ", reads, " reads"), func(context.Context) error {
+		var report struct {
+			Principals []struct {
+				Reads int `json:"value_reads"`
+			}
+		}
+		said, err := operator{t: u.t, c: u.c}.run(&report, "audit", "report", "kv/shop/")
+		if err != nil || len(report.Principals) != 1 || report.Principals[0].Reads != reads {
+			return notYet("%+v, %v: %s", report, err, said)
+		}
+		return nil
+	})
 }
 
 // lead makes a node the leader, and waits until it has committed changes.
