@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -108,10 +109,11 @@ func pageBlock(t *testing.T, page, heading string) []string {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	check(t, err)
-	_, section, found := strings.Cut(string(text), heading+"\n")
-	_, block, _ := strings.Cut(section, "\n```\n")
+	wrapped := regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(heading), " ", `\s+`) + "\n")
+	parts := wrapped.Split(string(text), 2)
+	_, block, _ := strings.Cut(parts[len(parts)-1], "\n```\n")
 	block, _, _ = strings.Cut(block, "\n```\n")
-	if lines := strings.Split(block, "\n"); found && strings.HasPrefix(lines[0], "lockstep ") {
+	if lines := strings.Split(block, "\n"); len(parts) == 2 && strings.HasPrefix(lines[0], "lockstep ") {
 		return lines
 	}
 	t.Fatalf("%s has no commands under %s", page, heading)
