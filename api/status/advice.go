@@ -87,7 +87,8 @@ var Advice = map[string]string{
 		"says why, check the network between them. If their addresses changed, update peers in each node's " +
 		"configuration, and restart it",
 	"needed": "check that the missing nodes are running, read their logs, and keep their data directories. If " +
-		"their addresses changed, put the new ones in your profile or LOCKSTEP_ADDR",
+		"their addresses changed, put the new ones in your profile or LOCKSTEP_ADDR. If they are lost, see " +
+		"docs/operations/recovery.md",
 	"unwell": "check that {} is running, and read its log",
 
 	"cut_off": "restore the link or the other site; no other action is needed. Do not restart these nodes: a " +

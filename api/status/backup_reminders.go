@@ -15,6 +15,9 @@ const BackupAhead = "backup_ahead"
 
 const saveManually = "'lockstep operator snapshot save lockstep.backup'"
 
+const awaitSchedule = "backups from before a failover or restore do not count. If no new one appears within a " +
+	"minute, check backup.schedule and backup.to on every node, and take one: " + saveManually
+
 var backupReminders = []string{BackupAhead, "backup_none", "backup_gone", "backup_shares", "backup_trouble"}
 
 // remindOfBackups compares the backups with the cluster, given the health of its current nodes.
@@ -51,6 +54,9 @@ func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
 		r.Warn("backup_shares", "the newest scheduled backup needs the key shares from before the rekey")
 	case hasKeys && noBackupFound(b) && !explained:
 		r.Warn("backup_none", "the cluster has keys, but no scheduled backup was found")
+		if b != nil { // A schedule is set.
+			r.Findings[len(r.Findings)-1].Advice = awaitSchedule
+		}
 	}
 }
 

@@ -29,6 +29,7 @@ func TestBackupReminders(t *testing.T) {
 	for want, b := range map[string]*ceremony.BackupAnswer{
 		"backup_none":    nil,
 		"snapshot save":  {},
+		"do not count":   {},
 		"backup_gone":    {Gone: true},
 		"backup_trouble": {Gone: true, Trouble: "the backup destination does not exist"},
 		"backup_shares":  {Made: made, OldShares: true},
