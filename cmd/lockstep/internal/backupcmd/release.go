@@ -24,7 +24,7 @@ func (a commands) snapshotRelease() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "release", Short: "Resume deletions after a restore, recovery, outage or clock jump", Args: cobra.NoArgs,
 		Long: `Resumes scheduled key deletions that Lockstep has put on hold. Deletions are put on hold after a
-restore or recovery, because a request to cancel a deletion may have been lost. A deletion is also put on hold if its
+restore, failover or recovery, because a cancellation may have been lost. A deletion is also put on hold if its
 date passed while the cluster was stopped or sealed, or during a clock jump. After a restore, key rotations and
 scheduled backups are also on hold. The same events that pause key deletions also pause the erasure of destroyed KMIP
 objects.

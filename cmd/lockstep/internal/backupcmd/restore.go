@@ -48,7 +48,8 @@ The command can list these tokens only if you restore
 into the original cluster. Tokens with
 a limited number of uses are always invalid after a restore. Use --end-tokens to revoke all tokens.
 
-After a restore, rotations and deletions are paused until you run 'lockstep operator snapshot release'.
+After a restore, rotations, deletions and scheduled backups are paused until you run
+'lockstep operator snapshot release'.
 
 If the cluster is fresh and you do not run the command on the node itself, pass the value of the node's init_token
 setting (LOCKSTEP_INIT_TOKEN or --init-token).`,

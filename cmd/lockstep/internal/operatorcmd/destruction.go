@@ -216,7 +216,7 @@ backup from after the deletion: 'lockstep operator snapshot verify FILE'.`},
 	{string(ceremony.CopyPreviousState), `A state saved before a restore is removed after 30 days. It may be the
 last copy of other keys. To check, run
 'lockstep operator snapshot merge FILE --dry-run'.`},
-	{string(ceremony.CopyFormerState), `A former state (a node's data from before it rejoined) is removed 30 days after
+	{string(ceremony.CopyFormerState), `A saved state from before a rejoin (former state) is removed 30 days after
 it is merged. To merge it, run 'lockstep operator site rejoin SITE --unseal'.`},
 	{string(ceremony.KeyringPresent), `The current key shares decrypt every copy of this key. To end that, run
 'lockstep operator rekey', and finish it with --discard-old-keyring.`},

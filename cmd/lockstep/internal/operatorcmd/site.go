@@ -78,7 +78,7 @@ func (a commands) siteSwitchover() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "switchover SITE", Short: "Move the voter and leader roles to a site", Args: cli.Exactly("SITE"),
 		Long: `Makes the nodes of SITE the voters, even if they are configured as replicas, and waits until one
-of them is the leader. The nodes of all other sites keep serving as non-voting standbys. No requests or
+of them is the leader. The nodes of all other sites keep serving without a vote. No requests or
 writes are lost.
 
 The cluster must have a leader, and the nodes at SITE must be healthy and unsealed. The cluster finishes the switch by
