@@ -33,9 +33,14 @@ import (
 
 const balancer = "kms.example.com" // host name in the recipes
 
-// recipe returns the configuration in docs/operations/nodes.md whose first line names file.
+// recipe returns the configuration in docs/operations/nodes.md whose first line names file, or a file in deploy.
 func recipe(t *testing.T, file string) string {
 	t.Helper()
+	if strings.HasPrefix(file, "deploy/") {
+		config, err := os.ReadFile("../" + file)
+		check(t, err)
+		return string(config)
+	}
 	page, err := os.ReadFile("../docs/operations/nodes.md")
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +70,7 @@ var proxies = map[string]struct {
 		_, defaults, _ := strings.Cut(string(debian), "\ndefaults\n")
 		return "defaults\n" + defaults + "\n" + recipe
 	}, func(config string) []string { return []string{"-db", "-f", config} }},
-	"nginx": {"/etc/nginx/conf.d/lockstep.conf", func(_ *testing.T, dir, recipe string) string {
+	"nginx": {"deploy/balancers/nginx.conf", func(_ *testing.T, dir, recipe string) string {
 		return fmt.Sprintf("daemon off; user root; pid %s/pid; events {} http { access_log off; client_body_temp_path %[1]s/body; proxy_temp_path %[1]s/proxy;\n%s}\n", dir, recipe)
 	}, func(config string) []string { return []string{"-e", "stderr", "-c", config} }},
 }

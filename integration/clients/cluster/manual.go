@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +22,7 @@ type Manual struct {
 	text string
 }
 
-// Manual opens a page under docs.
+// Manual opens a page under docs. The load balancer configurations that it links to count as its last code blocks.
 func (c *Cluster) Manual(tb testing.TB, page string) *Manual {
 	tb.Helper()
 	m := &Manual{Dir: tb.TempDir(), tb: tb, c: c}
@@ -30,6 +31,11 @@ func (c *Cluster) Manual(tb testing.TB, page string) *Manual {
 	text, err := os.ReadFile(filepath.Join(root, "docs", page))
 	m.check(err)
 	m.text = string(text)
+	for _, file := range regexp.MustCompile(`deploy/balancers/[\w.-]+`).FindAllString(m.text, -1) {
+		config, err := os.ReadFile(filepath.Join(root, file))
+		m.check(err)
+		m.text += "```\n" + string(config) + "```\n"
+	}
 	return m
 }
 

@@ -57,13 +57,7 @@ func (s *site) read(path string) string {
 // block returns the code block of a documentation page that contains the marker.
 func (s *site) block(page, marker string) string {
 	s.Helper()
-	for i, part := range strings.Split(s.read("../../../docs/"+page), "```") {
-		if _, code, _ := strings.Cut(part, "\n"); i%2 == 1 && strings.Contains(code, marker) {
-			return code
-		}
-	}
-	s.Fatalf("%s has no block with %q", page, marker)
-	return ""
+	return new(cluster.Cluster).Manual(s.T, page).Block(marker)
 }
 
 func (s *site) shell(script string) string {
