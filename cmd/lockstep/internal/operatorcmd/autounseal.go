@@ -85,7 +85,8 @@ func (a commands) autoUnsealRemove() *cobra.Command {
 		Use: "remove PROVIDER-KEY", Short: "Stop unsealing with a provider's key",
 		Long: `Stops nodes from unsealing with an auto-unseal key. Specify the key by the name that
 'lockstep operator auto-unseal' shows. The removed key can still decrypt older backups and copies of data directories.
-If the key may have leaked, run 'lockstep operator rekey'.`,
+If the key may have leaked, switch every node to another key. Then rekey, discard the old keyring, and replace
+all credentials, keys and secrets (docs/operations/key-shares.md, Turning it off).`,
 		Example: "  lockstep operator auto-unseal remove file:0f8a4c2be1d36975",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRemoveAutoUnseal, (*client.Client).RemoveAutoUnseal), &r,
