@@ -199,8 +199,8 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if old.NodeID != "" && old.NodeID != next.NodeID {
 		if !old.Removed && n.inContact(g, old.NodeID) {
 			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
-				"another instance of node %s is running; two nodes must not share a name. If that instance has just "+
-					"stopped, wait: this node keeps trying to join", next.Name)
+				"another instance of node %s may be running; two nodes must not share a name. If that instance has "+
+					"just stopped, wait: this node keeps trying to join", next.Name)
 		}
 		old.Retire(now)
 	}

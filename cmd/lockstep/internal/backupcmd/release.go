@@ -173,6 +173,7 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
 		fmt.Fprintln(w, "Rotations and deletions now run on schedule.")
 	case answer.Held == 0:
 		fmt.Fprintln(w, "This command found no held deletions to release. Nothing was changed.")
+		fmt.Fprintln(w, "After a restore, run it without --dry-run to resume backups and rotations.")
 	default:
 		fmt.Fprintln(w, "Nothing was changed.")
 	}

@@ -129,10 +129,10 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 	if meta.Awaiting != nil {
 		state = "restored, and the reachable nodes are sealed"
 	}
-	next := "unseal with the backup's shares, then resume rotations and deletions:\n" +
+	next := "unseal with the backup's shares, then resume backups, rotations and\ndeletions:\n" +
 		"  lockstep operator unseal --cluster"
 	if unsealed {
-		state, next = "restored and unsealed", "resume rotations and deletions:"
+		state, next = "restored and unsealed", "resume backups, rotations and deletions:"
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "KEYS", fmt.Sprint(answer.Keys), "RESULT", state)
 	if answer.Unreadable > 0 {

@@ -290,7 +290,8 @@ func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
 	}
 	printFailover(w, a)
 	if len(a.LeftBehind) > 0 {
-		next = append(next, "when the nodes left behind return, "+rejoin)
+		next = append(next, "when the nodes left behind return, "+rejoin,
+			"if their disks are lost, see the manual (docs/operations/recovery.md, When the nodes do not return)")
 	}
 	next = append(next, "only after the rejoin, review and release the held deletions: "+
 		"'lockstep operator snapshot release --dry-run'")
