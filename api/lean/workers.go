@@ -3,18 +3,24 @@ package lean
 import (
 	"iter"
 	"sync"
+	"time"
 )
 
-// maxIdleWorkers bounds what a burst of requests leaves behind.
-const maxIdleWorkers = 256
+// These bound what a burst of requests leaves behind, and for how long. A busy node replaces the few workers that it
+// needs once in each maxIdleTime, which is cheaper than tracking their use.
+const (
+	maxIdleWorkers = 256
+	maxIdleTime    = time.Second
+)
 
 // workers runs handshakes and requests on shared stacks. On a connection's own goroutine, they would grow its stack to
 // several times what waiting needs. The garbage collector would then shrink each idle stack, and the next request would
 // grow it again.
 type workers struct {
 	mu     sync.Mutex
-	idle   []*worker // guarded by mu; the last one was used most recently
-	closed bool      // guarded by mu
+	idle   []*worker   // guarded by mu; the last one was used most recently
+	expiry *time.Timer // guarded by mu; calls endIdle, and is nil if no call is due
+	closed bool        // guarded by mu
 }
 
 // worker is a coroutine. Unlike a send to another goroutine, switching to it wakes no thread.
@@ -59,16 +65,28 @@ func (p *workers) keep(w *worker) bool {
 		return false
 	}
 	p.idle = append(p.idle, w)
+	if p.expiry == nil {
+		p.expiry = time.AfterFunc(maxIdleTime, p.endIdle)
+	}
 	return true
 }
 
 // close ends the idle workers, and the others once their jobs are done.
 func (p *workers) close() {
 	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	p.endIdle()
+}
+
+func (p *workers) endIdle() {
+	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, w := range p.idle {
 		w.stop()
 	}
-	p.idle = nil
-	p.closed = true
+	if p.expiry != nil {
+		p.expiry.Stop()
+	}
+	p.idle, p.expiry = nil, nil
 }

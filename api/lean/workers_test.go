@@ -3,6 +3,7 @@ package lean
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestIdleConnectionsShareOneWorkerAndBorrowNoBuffer(t *testing.T) {
@@ -39,5 +40,19 @@ func TestWorkersEndAfterABurst(t *testing.T) {
 		}
 		p.close()
 		close(late)
+	})
+}
+
+func TestIdleWorkersExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p workers
+		defer p.close()
+		for range 2 {
+			p.run(func() {})
+			time.Sleep(maxIdleTime)
+			if synctest.Wait(); len(p.idle) != 0 {
+				t.Errorf("%d workers are kept", len(p.idle))
+			}
+		}
 	})
 }
