@@ -47,6 +47,7 @@ func TestHoldDeletions(t *testing.T) {
 	o.wantText(true, "operator snapshot save "+file)
 	o.wantText(true, "operator snapshot restore --yes "+file)
 	c.Unseal()
+	o.wantText(true, release+" --dry-run", "waiting for a release", release+" --hold-deletions")
 	o.wantText(true, release+" --hold-deletions --yes", "on hold: 1.")
 	o.wantText(false, "doctor", "deletions of keys are held (1)")
 	o.wantText(true, release, key)

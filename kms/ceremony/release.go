@@ -37,6 +37,9 @@ type (
 		SetBack bool `json:"set_back,omitempty"`
 		// reasons to keep deletions on hold, such as nodes that have not rejoined
 		Warnings []string `json:"warnings,omitempty"`
+		// Paused is true if a restored cluster is still waiting for the release that resumes key rotations and
+		// scheduled backups. Nodes of earlier releases omit it.
+		Paused *bool `json:"paused,omitempty"`
 	}
 
 	// HeldKey is a key with a deletion on hold. The deletion is of either the key itself or its imported material.

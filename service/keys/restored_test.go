@@ -77,7 +77,10 @@ func TestHoldDeletionsResumesOnlyRotations(t *testing.T) {
 
 	after := func(q *ceremony.ReleaseRequest, versions int, held bool) {
 		t.Helper()
-		w.Must(t, w.Root, kms.OpRelease, q)
+		a := w.Must(t, w.Root, kms.OpRelease, q).(*ceremony.ReleaseAnswer)
+		if rotates := versions > 1; *a.Paused == rotates {
+			t.Errorf("%+v: the response has paused=%v", q, *a.Paused)
+		}
 		w.pass(t, time.Minute)
 		if n := len(servicetest.KeyOn(t, w.Node, rotated).Materials); n != versions {
 			t.Errorf("%+v: %d versions, want %d", q, n, versions)
@@ -97,10 +100,10 @@ func TestReleaseWarns(t *testing.T) {
 	warns := func(site kms.Site, want string) {
 		t.Helper()
 		w.SetFaults(servicetest.Faults{Sites: &kms.SitesAnswer{Sites: []kms.Site{site}}})
-		for _, dry := range []bool{true, false} {
-			a := w.Must(t, w.Root, kms.OpRelease, &ceremony.ReleaseRequest{DryRun: dry}).(*ceremony.ReleaseAnswer)
+		for _, q := range []ceremony.ReleaseRequest{{DryRun: true}, {DryRun: true, HoldDeletions: true}, {}} {
+			a := w.Must(t, w.Root, kms.OpRelease, &q).(*ceremony.ReleaseAnswer)
 			got := strings.Join(a.Warnings, " ")
-			if a.Released == dry || !strings.Contains(got, want) || want == "" && got != "" {
+			if a.Released == q.DryRun || !strings.Contains(got, want) || want == "" && got != "" {
 				t.Errorf("%+v, want the warning %q", a, want)
 			}
 		}

@@ -55,7 +55,8 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 	if err != nil {
 		return nil, 0, err
 	}
-	if !q.HoldDeletions {
+	a.Paused = new(r.View.State().Held())
+	if q.DryRun || !q.HoldDeletions {
 		a.Warnings = reasonsToHold(r.View.State(), r.Cluster.Sites(ctx).Sites)
 	}
 	return a, r.View.Index(), nil

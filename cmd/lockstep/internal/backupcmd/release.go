@@ -173,8 +173,29 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
 		fmt.Fprintln(w, "Rotations and deletions now run on schedule.")
 	case answer.Held == 0:
 		fmt.Fprintln(w, "This command found no held deletions to release. Nothing was changed.")
-		fmt.Fprintln(w, "After a restore, run it without --dry-run to resume backups and rotations.")
 	default:
 		fmt.Fprintln(w, "Nothing was changed.")
+	}
+	printPaused(w, answer)
+}
+
+// printPaused says how to resume the work that a restore has paused. The first command never resumes a held deletion.
+func printPaused(w io.Writer, answer *ceremony.ReleaseAnswer) {
+	if answer.Paused == nil && !answer.Released {
+		fmt.Fprintln(w, "This node is too old to report paused backups here. Run 'lockstep doctor'.")
+	}
+	if answer.Paused == nil || !*answer.Paused {
+		return
+	}
+	fmt.Fprint(w, "The restored cluster is waiting for a release. Unless this is a rehearsal,\n"+
+		"resume key rotations and scheduled backups:\n")
+	switch {
+	case len(answer.Warnings) > 0:
+		fmt.Fprintln(w, "  lockstep operator snapshot release --hold-deletions")
+	case answer.Held > 0:
+		fmt.Fprintln(w, "  lockstep operator snapshot release --hold-deletions")
+		fmt.Fprintln(w, "To resume the deletions too, omit --hold-deletions.")
+	default:
+		fmt.Fprintln(w, "  lockstep operator snapshot release")
 	}
 }
