@@ -90,6 +90,7 @@ shared_files() {
   install -m 0755 deploy/{unseal-pkcs11,archive-audit.sh} "$work/shared/deploy"
   put "$work/shared/deploy/prometheus" deploy/prometheus/{prometheus,lockstep.rules}.yml
   put "$work/shared/deploy/grafana" deploy/grafana/*.json
+  put "$work/shared/deploy/balancers" deploy/balancers/*.{cfg,conf}
 }
 
 # packages DIR ARCH makes the deb and the rpm from the directory of an archive.

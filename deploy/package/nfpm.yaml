@@ -54,6 +54,8 @@ contents:
   - {src: archive/deploy/prometheus/*, dst: /usr/share/lockstep/prometheus/}
   - {dst: /usr/share/lockstep/grafana, type: dir}
   - {src: archive/deploy/grafana/*, dst: /usr/share/lockstep/grafana/}
+  - {dst: /usr/share/lockstep/balancers, type: dir}
+  - {src: archive/deploy/balancers/*, dst: /usr/share/lockstep/balancers/}
 
   - {dst: /usr/share/doc/lockstep, type: dir}
   - {src: CHANGELOG.md.gz, dst: /usr/share/doc/lockstep/changelog.gz}

@@ -28,6 +28,8 @@ func TestPackages(t *testing.T) {
 	}
 	dist, err := filepath.Abs(filepath.Dir(deb))
 	check(t, err)
+	balancers, err := os.ReadDir("../../deploy/balancers")
+	check(t, err)
 	const installDeb = "dpkg --install /mnt/*_$(dpkg --print-architecture).deb"
 	const rpm = " --nodeps /mnt/*.$(uname -m).rpm" // On Debian, rpm knows of no other package.
 	for name, c := range map[string]struct{ install, upgrade, remove string }{
@@ -40,6 +42,9 @@ func TestPackages(t *testing.T) {
 			n.want("systemctl show --property ActiveState,UnitFileState --value lockstep", "inactive\ndisabled")
 			n.want("stat -c '%U:%G %a' /etc/lockstep; readlink /usr/bin/age-plugin-lockstep",
 				"root:lockstep 750\nlockstep")
+			for _, file := range balancers {
+				n.sh("test -s /usr/share/lockstep/balancers/" + file.Name())
+			}
 			n.initialize()
 			n.sh("mkdir archive; /usr/libexec/lockstep/archive-audit.sh /var/log/lockstep archive")
 
