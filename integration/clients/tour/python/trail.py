@@ -58,7 +58,11 @@ def pages_and_times():
     key = kms.create_key()["KeyMetadata"]
     sent = [kms.encrypt(KeyId=key["Arn"], Plaintext=b"x")["ResponseMetadata"]["RequestId"] for _ in range(55)]
     events = find("ResourceName", key["Arn"])
-    check([json.loads(e["CloudTrailEvent"])["requestID"] for e in events[:-1]] == sent[::-1], events)
+    records = [json.loads(e["CloudTrailEvent"]) for e in events[:-1]]
+    check(sorted(r["requestID"] for r in records) == sorted(sent), "each call once", events)
+    # Calls that reach different nodes within one millisecond have the same time, and can come in either order.
+    time_of = {r["requestID"]: r["eventTime"] for r in records}
+    check([r["eventTime"] for r in records] == [time_of[i] for i in reversed(sent)], "newest first", events)
     check(find("ResourceName", key["KeyId"], PaginationConfig={"PageSize": 7}) == events, "by id, in pages of 7")
     check(find("ResourceName", key["Arn"], tour.client("cloudtrail", "eu-west-1")) == [], "in another region")
     check(find("ResourceName", key["Arn"], EventCategory="insight") == [], "insights")
