@@ -49,7 +49,8 @@ func TestHoldDeletions(t *testing.T) {
 	c.Unseal()
 	o.wantText(true, release+" --dry-run", "waiting for a release", release+" --hold-deletions")
 	o.wantText(true, release+" --hold-deletions --yes", "on hold: 1.")
-	o.wantText(false, "doctor", "deletions of keys are held (1)")
+	o.wantText(false, "doctor", "deletions of keys are held (1)", "add --dry-run")
+	o.wantText(true, release+" --dry-run", key, "Nothing was changed")
 	o.wantText(true, release, key)
 	o.wantText(true, release+" --dry-run", "found no held deletions")
 }

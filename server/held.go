@@ -50,14 +50,15 @@ func (n *node) onHoldWarning() string {
 	}
 	why := "the clocks jumped or the cluster was off or sealed during the keys' waiting period"
 	if n.cluster.Seen(v).Recovered > 0 {
-		why = "the cluster was recovered or restored, and the deletions may have been cancelled"
+		why = "the cluster was recovered or restored, and the deletions may have been cancelled, or an operator " +
+			"used --hold-deletions"
 	}
 	if n.hasUnmerged() {
 		return fmt.Sprintf("deletions of keys are held (%d), since nodes that a failover or recovery excluded may "+
 			"have cancelled the deletions: rejoin those nodes first, then run %s", held, releaseCommand)
 	}
-	return fmt.Sprintf("deletions of keys are held (%d), since %s. %s shows the deletions and asks for confirmation",
-		held, why, releaseCommand)
+	return fmt.Sprintf("deletions of keys are held (%d), since %s. %s resumes the deletions; add --dry-run to "+
+		"review them first", held, why, releaseCommand)
 }
 
 // timeAheadWarning returns a warning if the cluster's time is ahead of the nodes' clocks, and otherwise "".

@@ -149,8 +149,8 @@ func printHold(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	if answer.SetBack {
 		fmt.Fprintf(w, "The cluster's time was set back by %v.\n", time.Duration(answer.AheadSeconds)*time.Second)
 	}
-	fmt.Fprintf(w, "Backups and rotations run on schedule. Deletions on hold: %d.\n", answer.Held)
-	fmt.Fprintln(w, "After the rejoin or merge, run this command without --hold-deletions.")
+	fmt.Fprintf(w, "Backups and rotations are not paused. Deletions on hold: %d.\n", answer.Held)
+	fmt.Fprintln(w, "After any rejoin or merge, run this command without --hold-deletions.")
 }
 
 func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
