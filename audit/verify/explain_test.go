@@ -47,7 +47,45 @@ func TestMissedRecords(t *testing.T) {
 	together := base().calls(5).missed(syslog, 11).missedTo(file, 12, 16).calls(3)
 	accepted(t, Options{Sink: file}, []string{together.without(13, 16)})
 	accepted(t, Options{Sink: syslog}, []string{together.without(12, 16)})
-	refused(t, Options{Sink: file}, []string{together.text(1, 12) + together.text(17, 17)}, 13, "missing")
+}
+
+// A batch begins with a notice for each sink that missed records. A disk can fill before its own notice is written.
+func TestCopyEndsAmongNotices(t *testing.T) {
+	tr := base().calls(5).missed(syslog, 11).missedTo(file, 12, 16).calls(3).head()
+	torn := tr.lines[17][:100]
+	text := tr.text(1, 12) + tr.text(17, 17)
+	for _, o := range []Options{{}, {Sink: file}, {Checkpoint: tr.checkpoint(10)}} {
+		for _, text := range []string{text, text + torn} {
+			if accepted(t, o, []string{text}, "records 13 to 16: the sink was unavailable").Complete {
+				t.Error("the copy is reported as complete")
+			}
+		}
+	}
+	accepted(t, Options{Sink: file}, []string{tr.text(17, 17) + torn}, "records 1 to 16: the sink was unavailable")
+
+	// A checkpoint within or after the gap needs the notice, and so does any record but another notice.
+	refused(t, Options{Checkpoint: tr.checkpoint(14)}, []string{text}, 13, "missing")
+	refused(t, Options{Checkpoint: tr.checkpoint(17)}, []string{text}, 13, "missing")
+	refused(t, Options{Checkpoint: tr.checkpoint(21)}, []string{text}, 18, "truncated")
+	faultsAt(t, Options{}, []string{text + tr.text(19, 19)}, 13, 18)
+	faultsAt(t, Options{Checkpoint: tr.checkpoint(21)}, []string{tr.text(17, 17)}, 1, 18)
+
+	// Its own notice is there, and covers less than the gap.
+	refused(t, Options{Sink: file}, []string{tr.text(1, 11) + tr.text(17, 18)}, 12, "missing")
+
+	// A collector has records whose numbers the next run reuses.
+	dead := base().calls(6)
+	next := dead.fork(13)
+	next.run = "f"
+	next.missed(file, 12)
+	accepted(t, Options{Sink: syslog}, []string{dead.all() + next.text(14, 14)}, "records 14 to 17: the node lost them")
+
+	// Such a gap does not hide the hint for an earlier one.
+	hinted := base().calls(2).missed(other, 11).calls(1).head().calls(2).missed(syslog, 16)
+	n := check(t, Options{}, hinted.text(1, 11)+hinted.text(14, 16)+hinted.text(19, 19)).Nodes[0]
+	if len(n.Faults) != 1 || len(n.SinkHints) != 1 || n.SinkHints[0] != other {
+		t.Errorf("faults %v, hints %v", n.Faults, n.SinkHints)
+	}
 }
 
 func TestMissedRecordsSayTheTruth(t *testing.T) {

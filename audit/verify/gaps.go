@@ -250,10 +250,21 @@ func (n *node) excuse(g *gap) (by *claim, objection string) {
 			}
 		}
 	}
-	if g != n.prefix || !n.v.Partial {
+	if (g != n.prefix || !n.v.Partial) && (objection != "" || !n.endsBeforeNotice(g)) {
 		n.SinkHints, n.judged = sinks, true
 	}
 	return by, objection
+}
+
+// endsBeforeNotice reports whether the copy may have been cut off among the notices after g, before its own. That is
+// accepted only where an unsigned notice would be, which anyone who can write the files could add.
+func (n *node) endsBeforeNotice(g *gap) bool {
+	if g.from > g.to && g.run == n.run { // Only a new run can reuse numbers.
+		return false
+	}
+	needsSignature := g.from <= n.vouchedSeq || g.checkpointed || g == n.prefix && len(n.anchors) > 0
+	isOwnNotice := func(c *claim) bool { return c.missed > 0 && c.seq > g.to && n.isAboutTheseFiles(c, g) }
+	return !needsSignature && slices.Contains(n.open, g) && !slices.ContainsFunc(n.pending, isOwnNotice)
 }
 
 // judge reports g as a fault, or lists its records as missing.
@@ -268,6 +279,7 @@ func (n *node) judge(g *gap) {
 	// If the node missed its files, only a notice shows that audit.file has changed.
 	case by == nil && g == n.prefix && n.v.Partial && (!g.denied || objection != ""):
 		reason = NotGiven
+	case by == nil && objection == "" && n.endsBeforeNotice(g):
 	case by == nil:
 		n.failGap(g, absent, objection)
 		return

@@ -1,8 +1,8 @@
 // Package verify checks audit log files offline.
 //
-// Every record of a chain is verified (a signature reaches it through hashes), missing (a notice about the sink that
-// wrote the files accounts for it), or unverified (present, but out of a signature's reach). Anything else is a fault.
-// Memory use is bounded however long the files are. DESIGN.md has the rules, and what cannot be detected.
+// Every record of a chain is verified (a signature reaches it through hashes), missing (the log accounts for its
+// absence), or unverified (present, but out of a signature's reach). Anything else is a fault. Memory use is bounded
+// however long the files are. DESIGN.md has the rules, and what cannot be detected.
 package verify
 
 import (
