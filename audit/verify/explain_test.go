@@ -56,12 +56,12 @@ func TestCopyEndsAmongNotices(t *testing.T) {
 	text := tr.text(1, 12) + tr.text(17, 17)
 	for _, o := range []Options{{}, {Sink: file}, {Checkpoint: tr.checkpoint(10)}} {
 		for _, text := range []string{text, text + torn} {
-			if accepted(t, o, []string{text}, "records 13 to 16: the sink was unavailable").Complete {
+			if accepted(t, o, []string{text}, "records 13 to 16: the copy ends without a notice").Complete {
 				t.Error("the copy is reported as complete")
 			}
 		}
 	}
-	accepted(t, Options{Sink: file}, []string{tr.text(17, 17) + torn}, "records 1 to 16: the sink was unavailable")
+	accepted(t, Options{Sink: file}, []string{tr.text(17, 17) + torn}, "records 1 to 16: the copy ends without")
 
 	// A checkpoint within or after the gap needs the notice, and so does any record but another notice.
 	refused(t, Options{Checkpoint: tr.checkpoint(14)}, []string{text}, 13, "missing")

@@ -280,6 +280,7 @@ func (n *node) judge(g *gap) {
 	case by == nil && g == n.prefix && n.v.Partial && (!g.denied || objection != ""):
 		reason = NotGiven
 	case by == nil && objection == "" && n.endsBeforeNotice(g):
+		reason = Unexplained
 	case by == nil:
 		n.failGap(g, absent, objection)
 		return

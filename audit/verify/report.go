@@ -68,6 +68,7 @@ const (
 	AbsentAtStart = "absent_at_start"
 	Retention     = "retention"
 	NotGiven      = "not_given"
+	Unexplained   = "unexplained"
 )
 
 // The reasons why records are unverified.
@@ -84,6 +85,7 @@ var reasons = map[string]string{
 	AbsentAtStart: "not in this file when the node started, after an outage, a power loss or a removal",
 	Retention:     "removed by retention or after archiving",
 	NotGiven:      "before the first file (--partial)",
+	Unexplained:   "the copy ends without a notice of this gap, after an interrupted write or a removal",
 	Unsigned:      "after the last verified signature",
 	BeforeGap:     "between a signature and a gap",
 	Abandoned:     "the node lost them in a crash, and reused their numbers",
