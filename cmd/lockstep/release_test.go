@@ -30,4 +30,10 @@ func TestReleaseDryRunAdvice(t *testing.T) {
 			t.Errorf("%s: exit status %d, want the ending %q:\n%s%s", name, code, c.ending, stdout, stderr)
 		}
 	}
+
+	env := serve(t, &node{answers: map[*kms.Operation]any{kms.OpRelease: &ceremony.ReleaseAnswer{Paused: yes}}})
+	_, stdout, stderr := lockstep(t, env, "", "operator", "snapshot", "release", "--dry-run", "--hold-deletions")
+	if !strings.HasSuffix(stdout, release+" --hold-deletions\n") {
+		t.Errorf("the advice omits the flag that the operator gave:\n%s%s", stdout, stderr)
+	}
 }

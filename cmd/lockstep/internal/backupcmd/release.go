@@ -74,7 +74,10 @@ pending deletion on hold.`,
 			if err != nil {
 				return err
 			}
-			return a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer) })
+			return a.Print(answer, func(w io.Writer) {
+				printReleaseResult(w, answer)
+				printPaused(w, answer, hold)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "list the deletions that are on hold, without resuming them")
@@ -176,11 +179,10 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	default:
 		fmt.Fprintln(w, "Nothing was changed.")
 	}
-	printPaused(w, answer)
 }
 
 // printPaused says how to resume the work that a restore has paused. The first command never resumes a held deletion.
-func printPaused(w io.Writer, answer *ceremony.ReleaseAnswer) {
+func printPaused(w io.Writer, answer *ceremony.ReleaseAnswer, hold bool) {
 	if answer.Paused == nil && !answer.Released {
 		fmt.Fprintln(w, "This node is too old to report paused backups here. Run 'lockstep doctor'.")
 	}
@@ -188,9 +190,9 @@ func printPaused(w io.Writer, answer *ceremony.ReleaseAnswer) {
 		return
 	}
 	fmt.Fprint(w, "The restored cluster is waiting for a release. Unless this is a rehearsal,\n"+
-		"resume key rotations and scheduled backups:\n")
+		"resume key rotations and any paused backups:\n")
 	switch {
-	case len(answer.Warnings) > 0:
+	case hold || len(answer.Warnings) > 0:
 		fmt.Fprintln(w, "  lockstep operator snapshot release --hold-deletions")
 	case answer.Held > 0:
 		fmt.Fprintln(w, "  lockstep operator snapshot release --hold-deletions")
