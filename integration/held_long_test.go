@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,11 +49,26 @@ func TestHoldDeletions(t *testing.T) {
 	o.wantText(true, "operator snapshot restore --yes "+file)
 	c.Unseal()
 	o.wantText(true, release+" --dry-run", "waiting for a release", release+" --hold-deletions")
-	o.wantText(true, release+" --hold-deletions --yes", "on hold: 1.")
-	o.wantText(false, "doctor", "deletions of keys are held (1)", "add --dry-run")
+	o.wantText(true, release+" --hold-deletions --yes", "are not paused", "on hold: 1.")
+	o.wantText(false, "doctor", "deletions of keys are held (1)", "used --hold-deletions", "add --dry-run")
 	o.wantText(true, release+" --dry-run", key, "Nothing was changed")
 	o.wantText(true, release, key)
 	o.wantText(true, release+" --dry-run", "found no held deletions")
+
+	// The hold also keeps saved states, so it is reported even if no deletion is pending.
+	o.wantText(true, "operator snapshot restore --yes "+file)
+	c.Unseal()
+	o.wantText(true, "key cancel-deletion "+key+" --wait all")
+	o.wantText(true, release+" --hold-deletions", "on hold: 0.")
+	o.wantText(false, "doctor", "saved states do not expire")
+	o.wantText(true, release, "now run on schedule")
+	c.Eventually(30*time.Second, "the hold ends", func(ctx context.Context) error {
+		h, err := c.Client().Health(ctx)
+		if err == nil && strings.Contains(h.Warning, release) {
+			return fmt.Errorf("warning: %s", h.Warning)
+		}
+		return err
+	})
 }
 
 func (r *rekeying) takeLevel() {

@@ -48,6 +48,11 @@ func (n *node) onHoldWarning() string {
 	if held == 0 && !v.DeletionsHeld() {
 		return ""
 	}
+	if held == 0 { // No deletion is held, or the node is sealed and cannot count them.
+		return "an operator used --hold-deletions after the last restore, so saved states do not expire and any " +
+			"earlier deletions are held. After any rejoin or merge, " + releaseCommand + " ends the hold; add " +
+			"--dry-run to review the deletions first"
+	}
 	why := "the clocks jumped or the cluster was off or sealed during the keys' waiting period"
 	if n.cluster.Seen(v).Recovered > 0 {
 		why = "the cluster was recovered or restored, and the deletions may have been cancelled, or an operator " +
