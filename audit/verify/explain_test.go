@@ -56,12 +56,12 @@ func TestCopyEndsAmongNotices(t *testing.T) {
 	text := tr.text(1, 12) + tr.text(17, 17)
 	for _, o := range []Options{{}, {Sink: file}, {Checkpoint: tr.checkpoint(10)}} {
 		for _, text := range []string{text, text + torn} {
-			if accepted(t, o, []string{text}, "records 13 to 16: the copy ends without a notice").Complete {
+			if accepted(t, o, []string{text}, "records 13 to 16: no notice explains").Complete {
 				t.Error("the copy is reported as complete")
 			}
 		}
 	}
-	accepted(t, Options{Sink: file}, []string{tr.text(17, 17) + torn}, "records 1 to 16: the copy ends without")
+	accepted(t, Options{Sink: file}, []string{tr.text(17, 17) + torn}, "records 1 to 16: no notice explains")
 
 	// A checkpoint within or after the gap needs the notice, and so does any record but another notice.
 	refused(t, Options{Checkpoint: tr.checkpoint(14)}, []string{text}, 13, "missing")
@@ -69,6 +69,17 @@ func TestCopyEndsAmongNotices(t *testing.T) {
 	refused(t, Options{Checkpoint: tr.checkpoint(21)}, []string{text}, 18, "truncated")
 	faultsAt(t, Options{}, []string{text + tr.text(19, 19)}, 13, 18)
 	faultsAt(t, Options{Checkpoint: tr.checkpoint(21)}, []string{tr.text(17, 17)}, 1, 18)
+
+	// That also holds for the checkpoint of a replacement that continues the chain, and is itself in the gap.
+	replaced := base()
+	former := replaced.checkpoint(10).Anchors
+	replaced.run = "f"
+	replaced.started(false, "b2").event("AuditNodeReplaced", `"anchorSeq":10,"anchorHash":"%s","anchorTime":%d`,
+		former[0].Hash, former[0].Time.UnixMilli()).head().calls(3).head().missed(syslog, 11)
+	both := Options{Checkpoint: replaced.checkpoint(17)}
+	both.Checkpoint.Former = former
+	accepted(t, both, []string{replaced.all()})
+	refused(t, both, []string{replaced.text(1, 11) + replaced.text(19, 19)}, 12, "missing")
 
 	// Its own notice is there, and covers less than the gap.
 	refused(t, Options{Sink: file}, []string{tr.text(1, 11) + tr.text(17, 18)}, 12, "missing")

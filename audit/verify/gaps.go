@@ -256,13 +256,15 @@ func (n *node) excuse(g *gap) (by *claim, objection string) {
 	return by, objection
 }
 
-// endsBeforeNotice reports whether the copy may have been cut off among the notices after g, before its own. That is
+// endsBeforeNotice reports whether the copy may have been cut off just before the notice that explains g. That is
 // accepted only where an unsigned notice would be, which anyone who can write the files could add.
 func (n *node) endsBeforeNotice(g *gap) bool {
 	if g.from > g.to && g.run == n.run { // Only a new run can reuse numbers.
 		return false
 	}
-	needsSignature := g.from <= n.vouchedSeq || g.checkpointed || g == n.prefix && len(n.anchors) > 0
+	mayBeInGap := func(a *anchor) bool { return a.owner == nil && n.gapAt(a.Seq) == g }
+	checkpointed := g.checkpointed || slices.ContainsFunc(n.anchors, mayBeInGap)
+	needsSignature := g.from <= n.vouchedSeq || checkpointed || g == n.prefix && len(n.anchors) > 0
 	isOwnNotice := func(c *claim) bool { return c.missed > 0 && c.seq > g.to && n.isAboutTheseFiles(c, g) }
 	return !needsSignature && slices.Contains(n.open, g) && !slices.ContainsFunc(n.pending, isOwnNotice)
 }

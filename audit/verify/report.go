@@ -35,7 +35,7 @@ type Node struct {
 	// Complete reports whether the chain is anchored, and every record up to SignedSeq is present and verified.
 	Complete bool `json:"complete"`
 
-	Missing     []Range `json:"missing"`      // absent records that the log accounts for
+	Missing     []Range `json:"missing"`      // absent records that are not a fault
 	Unverified  []Range `json:"unverified"`   // present records that no signature covers
 	Dropped     uint64  `json:"dropped"`      // records that the node could not write at all
 	PowerLosses uint64  `json:"power_losses"` // crashes of the machine that may have lost unsynced records
@@ -85,7 +85,7 @@ var reasons = map[string]string{
 	AbsentAtStart: "not in this file when the node started, after an outage, a power loss or a removal",
 	Retention:     "removed by retention or after archiving",
 	NotGiven:      "before the first file (--partial)",
-	Unexplained:   "the copy ends without a notice of this gap, after an interrupted write or a removal",
+	Unexplained:   "no notice explains the gap (an interrupted write, a removal or a wrong --sink)",
 	Unsigned:      "after the last verified signature",
 	BeforeGap:     "between a signature and a gap",
 	Abandoned:     "the node lost them in a crash, and reused their numbers",

@@ -1,7 +1,7 @@
 // Package verify checks audit log files offline.
 //
-// Every record of a chain is verified (a signature reaches it through hashes), missing (the log accounts for its
-// absence), or unverified (present, but out of a signature's reach). Anything else is a fault. Memory use is bounded
+// Every record of a chain is verified (a signature reaches it through hashes), missing (absent for a permitted
+// reason), or unverified (present, but out of a signature's reach). Anything else is a fault. Memory use is bounded
 // however long the files are. DESIGN.md has the rules, and what cannot be detected.
 package verify
 

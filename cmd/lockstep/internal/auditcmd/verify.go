@@ -41,8 +41,9 @@ as a syslog collector, pass that sink's URL to --sink.
 A checkpoint is the saved output of 'lockstep audit checkpoint -o json'. The log
 is reported as complete if every record up to the checkpoint is present and
 signed. If records are missing but the log gives a reason for every gap, such as
-a sink outage or a retention limit, the result is intact but incomplete. Without
---checkpoint, truncation is not detected.
+a sink outage or a retention limit, the result is intact but incomplete. It is
+also intact but incomplete if a file ends just before it records the reason for
+its last gap. Without --checkpoint, truncation is not detected.
 
 Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.
 With --require-complete, every result except complete has exit status 1.`,
