@@ -211,6 +211,9 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		return nil, 0, err
 	}
 	defer from.close()
+	if !initialized {
+		from.notes = append(from.notes, k.Backups.noteLater(ctx, from.manifest)...)
+	}
 	from.keepTokens = !q.EndTokens && level.Taken(now, level.RestoredTokens)
 	answer, err := k.previewRestore(from)
 	if err == nil && !q.Drill && !q.Revive && q.Agreed == "" && revivesOnlyTokens(answer) {
