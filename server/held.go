@@ -49,9 +49,12 @@ func (n *node) onHoldWarning() string {
 		return ""
 	}
 	if held == 0 { // No deletion is held, or the node is sealed and cannot count them.
-		return "an operator used --hold-deletions after the last restore, so saved states do not expire and any " +
-			"earlier deletions are held. After any rejoin or merge, " + releaseCommand + " ends the hold; add " +
-			"--dry-run to review the deletions first"
+		first := "Merge any backup or saved state that you still need"
+		if n.hasUnmerged() {
+			first = "Rejoin the nodes that were left behind, and merge any backup or saved state that you still need"
+		}
+		return fmt.Sprintf("an operator used --hold-deletions after the last restore, so saved states do not expire. "+
+			"%s. Then run %s, which ends the hold and deletes expired saved states", first, releaseCommand)
 	}
 	why := "the clocks jumped or the cluster was off or sealed during the keys' waiting period"
 	if n.cluster.Seen(v).Recovered > 0 {

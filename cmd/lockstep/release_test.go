@@ -36,4 +36,12 @@ func TestReleaseDryRunAdvice(t *testing.T) {
 	if !strings.HasSuffix(stdout, release+" --hold-deletions\n") {
 		t.Errorf("the advice omits the flag that the operator gave:\n%s%s", stdout, stderr)
 	}
+
+	// A release that lacks confirmation offers the same way to resume backups without destroying a key.
+	overdue := &ceremony.ReleaseAnswer{Paused: yes, Held: 1, Passed: 1}
+	env = serve(t, &node{answers: map[*kms.Operation]any{kms.OpRelease: overdue}})
+	code, stdout, stderr := lockstep(t, env, "", "operator", "snapshot", "release")
+	if code != 1 || !strings.Contains(stdout, release+" --hold-deletions\n") {
+		t.Errorf("without confirmation: exit status %d:\n%s%s", code, stdout, stderr)
+	}
 }

@@ -41,8 +41,8 @@ corrects the cluster's time.
 
 Someone may already have cancelled a deletion that the cluster still lists. The only record of that cancellation may
 be in a newer backup, or on a node that missed a failover or recovery. Merge those backups or rejoin those nodes
-before you resume deletions. Until then, use --hold-deletions: it resumes backups and rotations, but keeps every
-pending deletion on hold.`,
+before you resume deletions. Until then, use --hold-deletions: it resumes backups and rotations, but puts every
+pending deletion on hold, including those that were not held before.`,
 		Example: `  lockstep operator snapshot release --dry-run
   lockstep operator snapshot release --hold-deletions
   lockstep operator snapshot release`,
@@ -74,10 +74,7 @@ pending deletion on hold.`,
 			if err != nil {
 				return err
 			}
-			return a.Print(answer, func(w io.Writer) {
-				printReleaseResult(w, answer)
-				printPaused(w, answer, hold)
-			})
+			return a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer, hold) })
 		},
 	}
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "list the deletions that are on hold, without resuming them")
@@ -108,7 +105,7 @@ func releaseHeldDeletions(ctx context.Context, c *client.Client, q *ceremony.Rel
 // them and returns an error.
 func (a commands) confirmRelease(answer *ceremony.ReleaseAnswer) error {
 	if !a.CanAsk() {
-		if err := a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer) }); err != nil {
+		if err := a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer, false) }); err != nil {
 			return err
 		}
 		return fmt.Errorf("nothing was released: releasing the hold would destroy the material of %s at once; run "+
@@ -156,7 +153,7 @@ func printHold(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	fmt.Fprintln(w, "After any rejoin or merge, run this command without --hold-deletions.")
 }
 
-func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
+func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer, hold bool) {
 	printHeldKeys(w, answer)
 	ahead := time.Duration(answer.AheadSeconds) * time.Second
 	switch {
@@ -179,6 +176,7 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	default:
 		fmt.Fprintln(w, "Nothing was changed.")
 	}
+	printPaused(w, answer, hold)
 }
 
 // printPaused says how to resume the work that a restore has paused. The first command never resumes a held deletion.
