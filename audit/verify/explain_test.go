@@ -81,6 +81,15 @@ func TestCopyEndsAmongNotices(t *testing.T) {
 	accepted(t, both, []string{replaced.all()})
 	refused(t, both, []string{replaced.text(1, 11) + replaced.text(19, 19)}, 12, "missing")
 
+	// The predecessor's record number means nothing in a new chain.
+	old := base().calls(9).head()
+	fresh := newTrail("n1")
+	fresh.run, fresh.now = "f", old.now.Add(time.Hour)
+	separate := fresh.started(true, "b2").head().calls(7).head().atEnd("")
+	separate.Checkpoint.Former = old.atEnd("").Checkpoint.Anchors
+	fresh.calls(15).missed(syslog, 11)
+	accepted(t, separate, []string{fresh.text(1, 12) + fresh.text(26, 26)}, "13 to 25: no notice explains")
+
 	// Its own notice is there, and covers less than the gap.
 	refused(t, Options{Sink: file}, []string{tr.text(1, 11) + tr.text(17, 18)}, 12, "missing")
 
