@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io/fs"
 	"time"
 
@@ -12,63 +11,69 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// laterSearchTime bounds noteLater, because a restore must work while the backup destination does not.
-const laterSearchTime = 3 * time.Second
+const (
+	laterSearchTime  = 3 * time.Second // a restore must work while the backup destination does not
+	maxLaterCompared = 5               // the last backup by name may be damaged or misdated
+)
 
-// noteLater tells an operator who restores a backup to empty nodes that the store has a later one. Those nodes have no
+// noteLater tells an operator who restores a backup to empty nodes about later ones in the store. Those nodes have no
 // state that would show what the restore omits.
-func (s *Schedule) noteLater(ctx context.Context, restored *archive.Manifest) (notes []string) {
+func (s *Schedule) noteLater(ctx context.Context, restored *archive.Manifest) []string {
 	if s == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, laterSearchTime)
 	defer cancel()
-	var name string
-	done := make(chan error, 1)
-	go func() { // A directory ignores ctx, and a network file system can hang.
-		var err error
-		name, err = findLater(ctx, s.Store, restored)
-		done <- err
-	}()
-	var err error
+	done := make(chan []string, 1)
+	go func() { done <- s.findLater(ctx, restored) }() // A directory ignores ctx, and a network file system can hang.
 	select {
-	case err = <-done:
+	case notes := <-done:
+		return notes
 	case <-ctx.Done():
-		err = ctx.Err()
+		return s.noteUnchecked(ctx, ctx.Err())
 	}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err != nil:
-		s.Logger.WarnContext(ctx, "the stored backups cannot be checked", "error", err)
-		return []string{"Could not check backup.to for a later backup: " + publicFailureReason(err) + "."}
-	case name == "":
-		return nil
-	}
-	return []string{fmt.Sprintf("Node %s found a later backup, which may have more keys or cancel a deletion. Unless "+
-		"you chose an earlier one on purpose, merge this file before you resume deletions: %s",
-		s.Keeper.Name, store.Join(s.To, name))}
 }
 
-// findLater returns the last scheduled backup of the restored backup's cluster if its state is later, and otherwise "".
-func findLater(ctx context.Context, p store.Store, restored *archive.Manifest) (string, error) {
-	files, err := p.List(ctx)
-	if err != nil {
-		return "", err
+func (s *Schedule) noteUnchecked(ctx context.Context, err error) []string {
+	s.Logger.WarnContext(ctx, "the stored backups cannot be checked", "error", err)
+	return []string{"Could not check backup.to for a later backup: " + publicFailureReason(err) + "."}
+}
+
+// findLater returns a note for each kind of later backup that the store has.
+func (s *Schedule) findLater(ctx context.Context, restored *archive.Manifest) (notes []string) {
+	files, err := s.Store.List(ctx)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return s.noteUnchecked(ctx, err)
 	}
 	cluster := hex.EncodeToString(restored.ClusterID[:])
-	var last archive.Name
+	var sameEpoch []archive.Name
+	var later, unreadable, nextEpoch archive.Name
 	for _, f := range files {
-		if n, ok := archive.ParseName(f.Name); ok && n.Cluster == cluster && n.Compare(last) > 0 {
-			last = n
+		switch n, ok := archive.ParseName(f.Name); {
+		case !ok || n.Cluster != cluster:
+		case n.Epoch == restored.Epoch:
+			sameEpoch = append(sameEpoch, n)
+		case n.Epoch > restored.Epoch && n.Compare(nextEpoch) > 0:
+			nextEpoch = n
 		}
 	}
-	if last.Cluster == "" || last.Epoch < restored.Epoch {
-		return "", nil
+	index := restored.Index
+	for _, n := range sameEpoch[max(0, len(sameEpoch)-maxLaterCompared):] {
+		if m, err := ReadManifest(ctx, s.Store, n.String()); err != nil && n.Made.After(restored.Time()) {
+			unreadable = n
+		} else if err == nil && m.Index > index {
+			later, index = n, m.Index
+		}
 	}
-	m, err := ReadManifest(ctx, p, last.String())
-	if err != nil || m.Epoch == restored.Epoch && m.Index <= restored.Index {
-		return "", err
+	note := func(n archive.Name, text string) {
+		if n.Cluster != "" {
+			notes = append(notes, "Node "+s.Keeper.Name+" found a later backup"+text+": "+store.Join(s.To, n.String()))
+		}
 	}
-	return last.String(), nil
+	note(later, ", which may contain more keys or cancelled deletions. To keep those, merge it after the restore and "+
+		"before you resume deletions")
+	note(nextEpoch, " from after another restore or a recovery. Unless a rehearsal wrote it, merge it after the "+
+		"restore and before you resume deletions")
+	note(unreadable, ", but cannot read it")
+	return notes
 }

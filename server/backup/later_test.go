@@ -44,9 +44,12 @@ func (w *world) restoreBeside(p store.Store, f *archive.File) (notes string) {
 func TestRestoreToEmptyNodesNamesALaterBackup(t *testing.T) {
 	w, other := newWorld(t), newWorld(t)
 	dir := store.Directory{Path: filepath.Join(t.TempDir(), "backups")}
-	schedule := func(w *world, day int64) string {
-		name := archive.Name{Cluster: w.keeper.ClusterID(), Epoch: w.State().Epoch(), Node: "a",
-			Made: time.Unix(day*86400, 0)}.String()
+	name := func(w *world, day int) string {
+		return archive.Name{Cluster: w.keeper.ClusterID(), Epoch: w.State().Epoch(), Node: "a",
+			Made: time.UnixMilli(w.Now()).AddDate(0, 0, day)}.String()
+	}
+	schedule := func(w *world, day int) string {
+		name := name(w, day)
 		w.must(os.MkdirAll(dir.Path, 0o700))
 		f, err := os.Create(filepath.Join(dir.Path, name))
 		w.must(err)
@@ -65,19 +68,28 @@ func TestRestoreToEmptyNodesNamesALaterBackup(t *testing.T) {
 	other.node.CreateKey(other.Root)
 	schedule(other, 9)
 	notes("with another cluster's backup", w.saved, "")
-	schedule(w, 1)
+	first := schedule(w, 1)
 	notes("with a backup of the same state", w.saved, "")
 	w.node.CreateKey(w.Root)
 	notes("with an earlier backup", w.save(), "")
-	later := schedule(w, 2)
-	notes("with a later backup", w.saved, "resume deletions: /backups/"+later)
-	w.must(os.Truncate(filepath.Join(dir.Path, later), 10))
-	notes("with a damaged backup", w.saved, "Could not check")
+	later := schedule(w, 3)
+	merge := "To keep those, merge it after the restore and before you resume deletions: /backups/"
+	notes("with a later backup", w.saved, merge+later)
 
-	before := w.save()
+	// Neither a misdated nor a damaged backup hides it.
+	w.must(os.Rename(filepath.Join(dir.Path, first), filepath.Join(dir.Path, name(w, 400))))
+	notes("with a misdated backup", w.saved, merge+later)
+	w.must(os.WriteFile(filepath.Join(dir.Path, name(w, 401)), nil, 0o600))
+	notes("with a damaged backup", w.saved, merge+later)
+	notes("with a damaged backup", w.saved, "cannot read it: /backups/"+name(w, 401))
+
+	before := w.saved
 	w.rollBack()
 	notes("with backups from before a restore", w.save(), "")
-	notes("with a backup from after a restore", before, schedule(w, 3))
+	rehearsal := schedule(w, 4)
+	notes("with a rehearsal's backup", before, merge+later)
+	notes("with a rehearsal's backup", before, "Unless a rehearsal wrote it, merge it after the restore and before "+
+		"you resume deletions: /backups/"+rehearsal)
 }
 
 func TestRestoreToEmptyNodesNeedsNoStore(t *testing.T) {
