@@ -54,7 +54,8 @@ func (n *node) onHoldWarning() string {
 			first = "Rejoin the nodes that were left behind, and merge any backup or saved state that you still need"
 		}
 		return fmt.Sprintf("an operator used --hold-deletions after the last restore, so saved states do not expire. "+
-			"%s. Then run %s, which ends the hold and deletes expired saved states", first, releaseCommand)
+			"%s. Then run %s, which resumes any held key deletions and deletes expired saved states",
+			first, releaseCommand)
 	}
 	why := "the clocks jumped or the cluster was off or sealed during the keys' waiting period"
 	if n.cluster.Seen(v).Recovered > 0 {

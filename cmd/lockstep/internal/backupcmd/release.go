@@ -79,7 +79,7 @@ pending deletion on hold, including those that were not held before.`,
 	}
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "list the deletions that are on hold, without resuming them")
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the destruction of keys whose deletion date has passed")
-	cmd.Flags().BoolVar(&hold, "hold-deletions", false, "resume backups and key rotations, but keep deletions on hold")
+	cmd.Flags().BoolVar(&hold, "hold-deletions", false, "resume backups and key rotations, but hold pending deletions")
 	return cli.Calls(cmd, "Release", "ReleaseRestored")
 }
 
