@@ -97,6 +97,12 @@ func TestRsyslog(t *testing.T) {
 	rsyslog.Signal(syscall.SIGSTOP)
 	encrypt("in the socket buffer")
 	rsyslog.Kill()
+	// rsyslog writes 4 KiB at a time, so a kill sometimes leaves half a line. Make that certain.
+	all, err := os.ReadFile(dir + "/lockstep.jsonl")
+	check(t, err)
+	if all[len(all)-1] == '\n' {
+		check(t, os.WriteFile(dir+"/lockstep.jsonl", append(all, all[:100]...), 0o600))
+	}
 	startRsyslog()
 	encryptUntilCollected("after the outages")
 	wait.Until(t, "a file can be archived", func() bool {

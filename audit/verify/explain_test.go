@@ -236,6 +236,38 @@ func TestSinkThatWasAhead(t *testing.T) {
 	refused(t, Options{}, []string{dead.all(), again.all()}, 1, "separate chain")
 }
 
+// A collector that is killed in the middle of a line appends the next record to that line.
+func TestJoinedLine(t *testing.T) {
+	tr := base().calls(6).missed(syslog, 13).calls(2).head()
+	collector := Options{Sink: syslog, Checkpoint: tr.checkpoint(tr.seq - 1)}
+	before, unfinished, after := tr.text(1, 13), tr.lines[13], tr.text(18, tr.seq)
+	for cut := 1; cut < len(unfinished); cut++ {
+		accepted(t, collector, []string{before + unfinished[:cut] + after}, "records 14 to 17", "a.jsonl:14: the line ends")
+	}
+	accepted(t, collector, []string{before + unfinished + after}, "records 15 to 17")
+
+	// A collector of several nodes may first hear from one that has just started.
+	started := newTrail("n2").started(true, "b1").head()
+	accepted(t, Options{Sink: syslog}, []string{before + unfinished[:50] + started.all() + after}, "records 14 to 17")
+
+	orderly := base().stopped().started(true, "b1").head()
+	accepted(t, Options{Sink: syslog}, []string{orderly.all()})
+	for name, c := range map[string]struct {
+		o    Options
+		text string
+	}{
+		"in the node's own file":    {Options{}, tr.text(1, 17) + unfinished[:50] + after},
+		"before an ordinary record": {collector, tr.text(1, 12) + unfinished[:50] + tr.text(13, 13) + after},
+		"after other text":          {collector, before + "text" + after},
+		"after an altered record":   {collector, before + strings.Replace(unfinished, "Encrypt", "Decrypt", 1) + after},
+		"before a clean start":      {Options{Sink: syslog}, orderly.text(1, 12) + unfinished[:50] + orderly.text(13, 14)},
+	} {
+		if len(check(t, c.o, c.text).Faults()) == 0 {
+			t.Errorf("a joined line is accepted %s", name)
+		}
+	}
+}
+
 // A start first records the gaps of sinks that are behind another sink. It repeats all of these records if no sink
 // accepted them.
 func TestStartOfSeveralSinks(t *testing.T) {

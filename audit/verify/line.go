@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"strings"
 	"time"
 
@@ -81,6 +82,38 @@ func isTruncated(b []byte) bool {
 	return bytes.HasPrefix(b, []byte{'{'}) && !chain.Ended(b) && json.NewDecoder(bytes.NewReader(b)).Decode(&object) == io.ErrUnexpectedEOF
 }
 
+// cutJoined splits a line that a collector left unfinished when it was killed, and to which it appended the next record
+// after its restart. That record is the first on a new connection, and so is a gap notice or a start.
+func cutJoined(b []byte) (unfinished, next []byte, found bool) {
+	i := bytes.LastIndex(b, []byte(`{"eventVersion":"`))
+	if i <= 0 {
+		return nil, nil, false
+	}
+	l, err := parse(b[i:])
+	if err != nil || !l.isServiceEvent || l.name != "AuditRecordsMissed" && l.name != "AuditStarted" {
+		return nil, nil, false
+	}
+	_, err = parse(b[:i])
+	return b[:i], b[i:], err == nil || isTorn(err)
+}
+
+// separated is like all, but yields each part of a joined line on its own, with the same number.
+func separated(all iter.Seq[rawLine]) iter.Seq[rawLine] {
+	return func(yield func(rawLine) bool) {
+		for l := range all {
+			if unfinished, next, found := cutJoined(l.text); found && !l.long {
+				if !yield(rawLine{number: l.number, text: unfinished}) {
+					return
+				}
+				l.text = next
+			}
+			if !yield(l) {
+				return
+			}
+		}
+	}
+}
+
 // isConverted reports whether an editor or a transfer in text mode has changed the line.
 func isConverted(b []byte) bool {
 	return bytes.HasSuffix(b, []byte("\r")) || bytes.HasPrefix(b, []byte("\uFEFF")) ||
@@ -111,7 +144,7 @@ type rawLine struct {
 }
 
 // lines iterates over the lines of in. A read error is stored in *failed.
-func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
+func lines(in io.Reader, failed *error) iter.Seq[rawLine] {
 	return func(yield func(rawLine) bool) {
 		r := bufio.NewReaderSize(in, 16<<10)
 		var buf []byte

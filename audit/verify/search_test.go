@@ -39,7 +39,7 @@ func TestSearchAgrees(t *testing.T) {
 		"not UTF-8":                {"Encrypt", "Encrypt\xff", false},
 		"a control character":      {"Encrypt", "Encrypt\t", false},
 		"a blank":                  {`"n":1`, `"n": 1`, false},
-		"cut at its beginning":     {`{"eventTime"`, `"eventTime"`, false},
+		"cut at its beginning":     {`{"eventVersion"`, `"eventVersion"`, false},
 		"cut within":               {`"n":1}`, `"n":1`, false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -166,12 +166,16 @@ func (v *verifier) readFile(f File) error {
 	defer in.Close()
 	var current *node
 	at := place{file: f.Name}
-	advance := func() {
+	advance := func(number int) {
 		v.numLines++
-		at = place{f.Name, at.number + 1, v.numLines}
+		at = place{f.Name, number, v.numLines}
 	}
-	for raw := range lines(in, &err) {
-		advance()
+	all := lines(in, &err)
+	if v.isStream() { // A node ends the torn lines in its own files.
+		all = separated(all)
+	}
+	for raw := range all {
+		advance(raw.number)
 		l, bad := parse(raw.text)
 		if raw.long {
 			bad = errLineTooLong
@@ -201,7 +205,7 @@ func (v *verifier) readFile(f File) error {
 		}
 	}
 	if err != nil {
-		advance()
+		advance(at.number + 1)
 		v.addBadLine(at, line{}, readError{err}, current)
 	}
 	return nil

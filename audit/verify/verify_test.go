@@ -369,10 +369,11 @@ func TestParseCheckpoint(t *testing.T) {
 // No input causes a panic, and every node gets a verdict.
 func FuzzFiles(f *testing.F) {
 	tr := newTrail("n1").started(false, "b1").calls(1).missed(file, 1).removed(file, 1).found(2, chain.Hash{}, 0).stopped()
-	f.Add([]byte(tr.text(1, 4)), []byte(tr.text(5, tr.seq)), false)
-	f.Add([]byte(tr.text(3, 4)), []byte("{}\n\n{"), true)
-	f.Fuzz(func(t *testing.T, a, b []byte, partial bool) {
-		r, err := Files(files(string(a), string(b)), Options{Checkpoint: tr.checkpoint(5), Partial: partial})
+	f.Add([]byte(tr.text(1, 4)), []byte(tr.text(5, tr.seq)), false, "")
+	f.Add([]byte(tr.text(3, 4)), []byte("{}\n\n{"), true, "")
+	f.Add([]byte(tr.text(1, 1)+tr.lines[1][:50]+tr.text(3, 4)), []byte{}, false, syslog)
+	f.Fuzz(func(t *testing.T, a, b []byte, partial bool, sink string) {
+		r, err := Files(files(string(a), string(b)), Options{Checkpoint: tr.checkpoint(5), Partial: partial, Sink: sink})
 		if err != nil {
 			return
 		}
