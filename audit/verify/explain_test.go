@@ -81,6 +81,12 @@ func TestCopyEndsAmongNotices(t *testing.T) {
 	accepted(t, both, []string{replaced.all()})
 	refused(t, both, []string{replaced.text(1, 11) + replaced.text(19, 19)}, 12, "missing")
 
+	// A clock that was set back does not void the node's own checkpoint.
+	long := base().calls(5).head().calls(6).missed(syslog, 11)
+	early := Options{Checkpoint: long.checkpoint(17)}
+	early.Checkpoint.Anchors[0].Time = early.Checkpoint.Anchors[0].Time.Add(-time.Hour)
+	refused(t, early, []string{long.text(1, 12) + long.text(long.seq, long.seq)}, 13, "missing")
+
 	// The predecessor's record number means nothing in a new chain.
 	old := base().calls(9).head()
 	fresh := newTrail("n1")
@@ -239,32 +245,34 @@ func TestSinkThatWasAhead(t *testing.T) {
 // A collector that is killed in the middle of a line appends the next record to that line.
 func TestJoinedLine(t *testing.T) {
 	tr := base().calls(6).missed(syslog, 13).calls(2).head()
-	collector := Options{Sink: syslog, Checkpoint: tr.checkpoint(tr.seq - 1)}
-	before, unfinished, after := tr.text(1, 13), tr.lines[13], tr.text(18, tr.seq)
-	for cut := 1; cut < len(unfinished); cut++ {
-		accepted(t, collector, []string{before + unfinished[:cut] + after}, "records 14 to 17", "a.jsonl:14: the line ends")
+	o := Options{Sink: syslog}
+	before, whole, after := tr.text(1, 13), tr.lines[13], tr.text(18, tr.seq)
+	for cut := 1; cut < len(whole); cut++ {
+		accepted(t, o, []string{before + whole[:cut] + after}, "records 14 to 17", "a.jsonl:14: the line ends")
 	}
-	accepted(t, collector, []string{before + unfinished + after}, "records 15 to 17")
+	accepted(t, o, []string{before + whole + after}, "records 15 to 17")
+	half := whole[:50]
+	accepted(t, o, []string{before, half + tr.text(18, 18)}, "records 14 to 17")
 
 	// A collector of several nodes may first hear from one that has just started.
-	started := newTrail("n2").started(true, "b1").head()
-	accepted(t, Options{Sink: syslog}, []string{before + unfinished[:50] + started.all() + after}, "records 14 to 17")
+	second := newTrail("n2").started(true, "b1").head().calls(1)
+	accepted(t, o, []string{before + half + second.all() + after}, "records 14 to 17")
 
 	orderly := base().stopped().started(true, "b1").head()
-	accepted(t, Options{Sink: syslog}, []string{orderly.all()})
-	for name, c := range map[string]struct {
-		o    Options
-		text string
-	}{
-		"in the node's own file":    {Options{}, tr.text(1, 17) + unfinished[:50] + after},
-		"before an ordinary record": {collector, tr.text(1, 12) + unfinished[:50] + tr.text(13, 13) + after},
-		"after other text":          {collector, before + "text" + after},
-		"after an altered record":   {collector, before + strings.Replace(unfinished, "Encrypt", "Decrypt", 1) + after},
-		"before a clean start":      {Options{Sink: syslog}, orderly.text(1, 12) + unfinished[:50] + orderly.text(13, 14)},
+	accepted(t, o, []string{orderly.all()})
+	for name, text := range map[string]string{
+		"before an ordinary record": second.text(1, 2) + before + half + second.text(3, 3) + after,
+		"before a clean start":      orderly.text(1, 12) + half + orderly.text(13, 14),
+		"after other text":          before + "text" + after,
+		"after an altered record":   before + strings.Replace(whole, "Encrypt", "Decrypt", 1) + after,
 	} {
-		if len(check(t, c.o, c.text).Faults()) == 0 {
+		if len(check(t, o, text).Faults()) == 0 {
 			t.Errorf("a joined line is accepted %s", name)
 		}
+	}
+	own := base().calls(6).missed(file, 13).calls(2).head()
+	if len(check(t, Options{}, own.text(1, 13)+half+own.text(18, own.seq)).Faults()) == 0 {
+		t.Error("a joined line is accepted in the node's own file")
 	}
 }
 

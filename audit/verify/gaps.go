@@ -262,7 +262,9 @@ func (n *node) endsBeforeNotice(g *gap) bool {
 	if g.from > g.to && g.run == n.run { // Only a new run can reuse numbers.
 		return false
 	}
-	mayBeInGap := func(a *anchor) bool { return a.owner == nil && !n.beganAfter(a) && n.gapAt(a.Seq) == g }
+	mayBeInGap := func(a *anchor) bool {
+		return a.owner == nil && n.gapAt(a.Seq) == g && (!a.former || !n.beganAfter(a))
+	}
 	checkpointed := g.checkpointed || slices.ContainsFunc(n.anchors, mayBeInGap)
 	needsSignature := g.from <= n.vouchedSeq || checkpointed || g == n.prefix && len(n.anchors) > 0
 	isOwnNotice := func(c *claim) bool { return c.missed > 0 && c.seq > g.to && n.isAboutTheseFiles(c, g) }

@@ -42,7 +42,8 @@ func newTrail(node string) *trail {
 func (t *trail) write(name, kind, source, details string) *trail {
 	t.seq++
 	t.now = t.now.Add(time.Second)
-	b := fmt.Appendf(nil, `{"eventVersion":"1.11","eventTime":"%s","eventID":"%s-%d","eventSource":"%s","eventName":"%s","eventType":"%s"%s,"additionalEventData":{"node":"%s","index":"1.9"`,
+	b := fmt.Appendf(nil, `{"eventVersion":"1.11","eventTime":"%s","eventID":"%s-%d","eventSource":"%s",`+
+		`"eventName":"%s","eventType":"%s"%s,"additionalEventData":{"node":"%s","index":"1.9"`,
 		t.now.Format(time.RFC3339), t.run, t.seq, source, name, kind, details, t.node)
 	b, t.prev = chain.AppendLink(b, 0, t.seq, t.prev)
 	t.lines = append(t.lines, string(b))

@@ -91,7 +91,7 @@ func findStart(f File) (fileStart, error) {
 	}
 	defer in.Close()
 	var seen []line
-	for raw := range lines(in, new(error)) { // readFile reports the error.
+	for raw := range separated(lines(in, new(error))) { // readFile reports the error.
 		l, bad := parse(raw.text)
 		if bad != nil {
 			continue

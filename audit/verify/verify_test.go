@@ -373,7 +373,8 @@ func FuzzFiles(f *testing.F) {
 	f.Add([]byte(tr.text(3, 4)), []byte("{}\n\n{"), true, "")
 	f.Add([]byte(tr.text(1, 1)+tr.lines[1][:50]+tr.text(3, 4)), []byte{}, false, syslog)
 	f.Fuzz(func(t *testing.T, a, b []byte, partial bool, sink string) {
-		r, err := Files(files(string(a), string(b)), Options{Checkpoint: tr.checkpoint(5), Partial: partial, Sink: sink})
+		o := Options{Checkpoint: tr.checkpoint(5), Partial: partial, Sink: sink}
+		r, err := Files(files(string(a), string(b)), o)
 		if err != nil {
 			return
 		}
