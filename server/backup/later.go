@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"io/fs"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -39,41 +41,50 @@ func (s *Schedule) noteUnchecked(ctx context.Context, err error) []string {
 	return []string{"Could not check backup.to for a later backup: " + publicFailureReason(err) + "."}
 }
 
-// findLater returns a note for each kind of later backup that the store has.
+// findLater returns notes on the later backups of each epoch.
 func (s *Schedule) findLater(ctx context.Context, restored *archive.Manifest) (notes []string) {
 	files, err := s.Store.List(ctx)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return s.noteUnchecked(ctx, err)
 	}
 	cluster := hex.EncodeToString(restored.ClusterID[:])
-	var sameEpoch []archive.Name
-	var later, unreadable, nextEpoch archive.Name
+	byEpoch := map[uint64][]archive.Name{}
 	for _, f := range files {
-		switch n, ok := archive.ParseName(f.Name); {
-		case !ok || n.Cluster != cluster:
-		case n.Epoch == restored.Epoch:
-			sameEpoch = append(sameEpoch, n)
-		case n.Epoch > restored.Epoch && n.Compare(nextEpoch) > 0:
-			nextEpoch = n
+		if n, ok := archive.ParseName(f.Name); ok && n.Cluster == cluster && n.Epoch >= restored.Epoch {
+			byEpoch[n.Epoch] = append(byEpoch[n.Epoch], n)
 		}
 	}
-	index := restored.Index
-	for _, n := range sameEpoch[max(0, len(sameEpoch)-maxLaterCompared):] {
-		if m, err := ReadManifest(ctx, s.Store, n.String()); err != nil && n.Made.After(restored.Time()) {
-			unreadable = n
-		} else if err == nil && m.Index > index {
-			later, index = n, m.Index
+	note := func(name, text string) {
+		if name != "" {
+			notes = append(notes, "Node "+s.Keeper.Name+" found a later backup"+text+": "+store.Join(s.To, name))
 		}
 	}
-	note := func(n archive.Name, text string) {
-		if n.Cluster != "" {
-			notes = append(notes, "Node "+s.Keeper.Name+" found a later backup"+text+": "+store.Join(s.To, n.String()))
+	for _, epoch := range slices.Sorted(maps.Keys(byEpoch)) {
+		advice := " from after another restore or a recovery. Unless a rehearsal wrote it"
+		if epoch == restored.Epoch {
+			advice = ", which may contain more keys or cancelled deletions. To keep those"
 		}
+		later, unreadable := s.latestOf(ctx, byEpoch[epoch], restored)
+		note(later, advice+", merge it after the restore and before you resume deletions")
+		note(unreadable, ", but cannot read it (the node's log has the cause)")
 	}
-	note(later, ", which may contain more keys or cancelled deletions. To keep those, merge it after the restore and "+
-		"before you resume deletions")
-	note(nextEpoch, " from after another restore or a recovery. Unless a rehearsal wrote it, merge it after the "+
-		"restore and before you resume deletions")
-	note(unreadable, ", but cannot read it")
 	return notes
+}
+
+// latestOf returns the backup of one epoch with the latest state, and the last unreadable one. A name is "" unless that
+// backup is later than the restored one.
+func (s *Schedule) latestOf(ctx context.Context, names []archive.Name, restored *archive.Manifest) (
+	later, unreadable string) {
+	latest := restored
+	for _, n := range names[max(0, len(names)-maxLaterCompared):] {
+		switch m, err := ReadManifest(ctx, s.Store, n.String()); {
+		case err == nil && (m.Epoch > latest.Epoch || m.Index > latest.Index):
+			later, latest = n.String(), m
+		case err == nil, errors.Is(err, fs.ErrNotExist):
+		case n.Epoch > restored.Epoch || n.Made.After(restored.Time()):
+			s.Logger.WarnContext(ctx, "a backup cannot be read", "file", n.String(), "error", err)
+			unreadable = n.String()
+		}
+	}
+	return later, unreadable
 }

@@ -81,12 +81,17 @@ func TestRestoreToEmptyNodesNamesALaterBackup(t *testing.T) {
 	notes("with a misdated backup", w.saved, merge+later)
 	w.must(os.WriteFile(filepath.Join(dir.Path, name(w, 401)), nil, 0o600))
 	notes("with a damaged backup", w.saved, merge+later)
-	notes("with a damaged backup", w.saved, "cannot read it: /backups/"+name(w, 401))
+	notes("with a damaged backup", w.saved, "log has the cause): /backups/"+name(w, 401))
 
 	before := w.saved
 	w.rollBack()
 	notes("with backups from before a restore", w.save(), "")
 	rehearsal := schedule(w, 4)
+	w.must(os.WriteFile(filepath.Join(dir.Path, name(w, 5)), nil, 0o600))
+	w.release()
+	w.rollBack()
+	last := schedule(w, 6)
+	notes("with two later epochs", before, "resume deletions: /backups/"+last)
 	notes("with a rehearsal's backup", before, merge+later)
 	notes("with a rehearsal's backup", before, "Unless a rehearsal wrote it, merge it after the restore and before "+
 		"you resume deletions: /backups/"+rehearsal)
