@@ -1,4 +1,5 @@
-// Package manual keeps the generated tables of the manual equal to the code.
+// Package manual reads the manual's sections and code blocks for tests, and keeps its generated tables equal to the
+// code.
 //
 // A page marks each generated region with two lines:
 //
@@ -12,13 +13,13 @@ package manual
 import (
 	"fmt"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
 
 const (
 	updateVariable = "LOCKSTEP_UPDATE_DOCS"
-	updateCommand  = updateVariable + "=1 go test -run TestGeneratedPage ./api/rest ./cmd/lockstep ./server/..."
 	endMarker      = "<!-- end generated -->\n"
 )
 
@@ -37,12 +38,21 @@ func Check(tb testing.TB, path, region, text string) {
 	case updated == string(page):
 	case os.Getenv(updateVariable) == "":
 		tb.Errorf("%s: the table %q is stale. To rewrite it, run this at the top of the repository:\n%s",
-			path, region, updateCommand)
+			path, region, updateCommand())
 	default:
 		if err := os.WriteFile(path, []byte(updated), 0o644); err != nil {
 			tb.Fatal(err)
 		}
 	}
+}
+
+// updateCommand returns the command that rewrites the regions which the running test's package checks.
+func updateCommand() string {
+	pkg := "./..."
+	if build, ok := debug.ReadBuildInfo(); ok {
+		pkg = "." + strings.TrimSuffix(strings.TrimPrefix(build.Path, build.Main.Path), ".test")
+	}
+	return updateVariable + "=1 go test -run TestGeneratedPage " + pkg
 }
 
 // replace returns the page with text in the named region. Blank lines separate the text from the markers, because

@@ -25,7 +25,7 @@ func TestCheck(t *testing.T) {
 	)
 	tests := map[string]struct{ page, update, wantPage, wantError string }{
 		"fresh":           {fresh, "", fresh, ""},
-		"stale":           {stale, "", stale, updateCommand},
+		"stale":           {stale, "", stale, "=1 go test -run TestGeneratedPage ./internal/testutil/manual"},
 		"updated":         {stale, "1", fresh, ""},
 		"missing region":  {other, "1", other, "0 times"},
 		"repeated region": {stale + stale, "1", stale + stale, "2 times"},
