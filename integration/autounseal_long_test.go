@@ -38,10 +38,11 @@ func TestAutoUnseal(t *testing.T) {
 		}
 	}
 
-	const page = "../docs/operations/key-shares.md"
-	r.mustRun(strings.ReplaceAll(pageBlock(t, page, "### Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
+	const page = "operations/key-shares.md"
+	makeKey := commandLines(t, page, "Setting it up", 0)[0]
+	r.mustRun(strings.ReplaceAll(makeKey, "/etc/lockstep/unseal.key", file), nil)
 	waitUnsealState(r.c, nodes[0], ceremony.AutoUnsealMissing)
-	add := pageBlock(t, page, "each distinct key:")
+	add := commandLines(t, page, "Setting it up", 1)
 	for _, n := range []*testcluster.Node{nodes[0], nodes[2]} {
 		r.mustRun(add[0]+" --addr "+n.APIAddr, r.c.Shares)
 	}

@@ -25,7 +25,7 @@ func TestAllDisksAreLost(t *testing.T) {
 	check(t, err)
 
 	l := cryptoLoad(key, c.Nodes...)
-	for _, command := range docCommands(t, "backups.md", "Taking a backup") {
+	for _, command := range commandArgs(t, "operations/backups.md", "Taking a backup") {
 		o.must(nil, command...)
 	}
 	l.end(t)

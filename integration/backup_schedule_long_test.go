@@ -66,7 +66,7 @@ func testScheduledBackupRestores(t *testing.T, nodes int, to string, p store.Sto
 	c.Unseal()
 	last := backups(1)[0]
 	o := operator{t, c, t.TempDir(), env}
-	for _, command := range docCommands(t, "backups.md", "Scheduled backups") {
+	for _, command := range commandArgs(t, "operations/backups.md", "Scheduled backups") {
 		for i := range command {
 			command[i] = strings.Replace(command[i], "/srv/lockstep-backups", to, 1)
 		}

@@ -57,27 +57,11 @@ func (o operator) must(into any, args ...string) {
 	}
 }
 
-// docCommands returns the commands in a section of a page in docs/operations.
-func docCommands(t *testing.T, file, section string) (all [][]string) {
-	t.Helper()
-	for i, block := range strings.Split(pageSection(t, "operations/"+file, section), "```\n") {
-		for line := range strings.Lines(block) {
-			if i%2 == 1 { // The even blocks are prose.
-				all = append(all, strings.Fields(line)[1:])
-			}
-		}
-	}
-	if len(all) == 0 {
-		t.Fatalf("docs/operations/%s has no commands under %q", file, section)
-	}
-	return all
-}
-
 // restoreByThePage restores into empty nodes once they have formed a cluster. Each command must work the first time.
 func (o operator) restoreByThePage() {
 	o.t.Helper()
 	waitUntilFormed(o.c)
-	for _, command := range docCommands(o.t, "recovery.md", "When all disks are lost") {
+	for _, command := range commandArgs(o.t, "operations/recovery.md", "When all disks are lost") {
 		o.must(nil, command...)
 	}
 }

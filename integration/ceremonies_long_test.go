@@ -76,7 +76,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		issuePeers(t, ca, spare)
 	})
 	step("a rekey", func() {
-		lines := pageBlock(t, "../docs/operations/key-shares.md", "## Replacing key shares")
+		lines := commandLines(t, "operations/key-shares.md", "Replacing key shares", 0)
 		var made struct{ Shares []string }
 		check(t, json.Unmarshal([]byte(r.mustRun(lines[0]+" -o json", c.Shares[:3])), &made))
 		r.mustRun(lines[3], made.Shares[:3])
@@ -150,7 +150,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 	})
 	step("a restored backup", func() {
 		o := operator{t, c, t.TempDir(), nil}
-		for _, command := range docCommands(t, "backups.md", "Taking a backup") {
+		for _, command := range commandArgs(t, "operations/backups.md", "Taking a backup") {
 			o.must(nil, command...)
 		}
 		c.Stop()
@@ -159,7 +159,8 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Start()
 		}
 		c.Eventually(30*time.Second, "the nodes listen", func(context.Context) error {
-			if said, err := o.run(nil, docCommands(t, "recovery.md", "When all disks are lost")[0]...); err == nil ||
+			restore := commandArgs(t, "operations/recovery.md", "When all disks are lost")[0]
+			if said, err := o.run(nil, restore...); err == nil ||
 				!strings.Contains(said,
 					"missing: "+gone.Name+". Remove permanently lost machines from 'peers'") {
 				return notYet("with a node in 'peers' that is gone it says: %s, %v", said, err)
@@ -193,9 +194,10 @@ func (r *rekeying) reconfigure(change func(*config.Node)) {
 // setUpAutoUnseal follows docs/operations/key-shares.md with a key file, and waits for the nodes to unseal
 // themselves after a power cut.
 func (r *rekeying) setUpAutoUnseal() {
-	const page = "../docs/operations/key-shares.md"
+	const page = "operations/key-shares.md"
 	file := filepath.Join(r.t.TempDir(), "unseal.key")
-	r.mustRun(strings.ReplaceAll(pageBlock(r.t, page, "### Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
+	makeKey := commandLines(r.t, page, "Setting it up", 0)[0]
+	r.mustRun(strings.ReplaceAll(makeKey, "/etc/lockstep/unseal.key", file), nil)
 	r.reconfigure(func(c *config.Node) { c.AutoUnseal = "file:" + file })
 	r.retry("lockstep operator auto-unseal add")
 	r.powerCut()
@@ -208,7 +210,7 @@ func (r *rekeying) setUpAutoUnseal() {
 func (r *rekeying) scheduleBackups() {
 	dir := r.t.TempDir()
 	r.reconfigure(func(c *config.Node) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, dir })
-	for _, line := range pageBlock(r.t, "../docs/operations/backups.md", "## Scheduled backups") {
+	for _, line := range commandLines(r.t, "operations/backups.md", "Scheduled backups", 0) {
 		r.retry(strings.ReplaceAll(line, "/srv/lockstep-backups", dir))
 	}
 }

@@ -84,7 +84,7 @@ func TestDestruction(t *testing.T) {
 // destructionCommands returns the two commands of docs/operations/backups.md: for all deleted keys, and for one.
 func destructionCommands(t *testing.T) []string {
 	t.Helper()
-	lines := pageBlock(t, "../docs/operations/backups.md", "## Remaining copies of deleted keys")
+	lines := commandLines(t, "operations/backups.md", "Remaining copies of deleted keys", 0)
 	if len(lines) != 2 {
 		t.Fatalf("the page has %q", lines)
 	}

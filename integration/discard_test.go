@@ -143,7 +143,7 @@ func (r *rekeying) awaitDestruction(what string, is func(ceremony.DeletedKey) bo
 // discardByThePage runs the rekey of docs/operations/key-shares.md, with or without its flag. It returns the command
 // that shows the progress.
 func (r *rekeying) discardByThePage(flag bool) string {
-	lines := pageBlock(r.t, "../docs/operations/key-shares.md", "## Discarding the old keyring")
+	lines := commandLines(r.t, "operations/key-shares.md", "Discarding the old keyring", 0)
 	var made struct{ Shares []string }
 	check(r.t, json.Unmarshal([]byte(r.mustRun(lines[0]+" -o json", r.c.Shares)), &made))
 	r.c.Shares = made.Shares

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -99,7 +100,7 @@ func TestExamples(t *testing.T) {
 		}
 	}
 
-	check(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(restBlocks(t, "Go")[0]), 0o600))
+	check(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(manual.Blocks(t, restPage, "Go")[0]), 0o600))
 	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/first", filepath.Join(dir, "main.go"))
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("the program of the page: %v: %s", err, out)

@@ -75,7 +75,7 @@ func (r *rekeying) wantAwaited(n *testcluster.Node, said string) {
 
 func (o *outage) follow(section string, atMost int) {
 	o.t.Helper()
-	commands := docCommands(o.t, "recovery.md", section)
+	commands := commandArgs(o.t, "operations/recovery.md", section)
 	if len(commands) > atMost {
 		o.t.Fatalf("%q takes %d commands", section, len(commands))
 	}

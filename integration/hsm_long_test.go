@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -53,7 +54,7 @@ func (h hsmPage) block(section string, i int) string {
 		"/etc/lockstep", h.dir, "/etc/systemd", h.dir, "/usr/libexec/lockstep", h.dir, "/usr/share/lockstep", deploy,
 		"runuser -u lockstep -- ", "", "chgrp lockstep", "chgrp "+strconv.Itoa(os.Getgid()),
 		"--login", "--login --pin 123456", // pkcs11-tool asks only at a terminal.
-	).Replace(strings.Split(pageSection(h.t, "operations/hsm.md", section), "```\n")[2*i+1])
+	).Replace(manual.Blocks(h.t, docs+"operations/hsm.md", section)[i])
 }
 
 func (h hsmPage) env(prefix string) []string {

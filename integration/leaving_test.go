@@ -26,6 +26,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -120,12 +121,11 @@ func (r backupReader) refuses(reason string, args ...string) {
 // follow runs the code block of a section of the page.
 func (r backupReader) follow(section string, env []string) {
 	r.t.Helper()
-	_, block, found := strings.Cut(pageSection(r.t, "integrations/leaving.md", section), "```sh\n")
-	block, _, _ = strings.Cut(block, "```")
+	block := manual.Blocks(r.t, docs+"integrations/leaving.md", section)[0]
 	const programs = `python3() { "$PYTHON" "$@"; }; lockstep() { "$PROGRAM" "$@"; }; `
 	cmd := exec.CommandContext(r.t.Context(), need.Program(r.t, "bash"), "-ec", programs+block)
 	cmd.Dir, cmd.Env = r.dir, append(env, "PYTHON="+r.python, "PROGRAM="+testcluster.Binary(r.t))
-	if out, err := cmd.CombinedOutput(); err != nil || !found {
+	if out, err := cmd.CombinedOutput(); err != nil {
 		r.t.Fatalf("%s: %v: %s", section, err, out)
 	}
 }

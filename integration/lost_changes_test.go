@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -22,7 +23,7 @@ func TestCheckingForLostChangesByThePage(t *testing.T) {
 	const page, section = "../CHANGELOG.md", "1.4.0 (release 4) - 2026-12-30"
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	twoLeaders := func(ctx context.Context, env ...string) (string, error) {
-		script := strings.Split(pageSection(t, page, section), "```\n")[1]
+		script := manual.Blocks(t, docs+page, section)[0]
 		cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script)
 		cmd.Env = append(environment(c), "PATH="+filepath.Dir(testcluster.Binary(t))+":"+os.Getenv("PATH"))
 		cmd.Env = append(cmd.Env, env...)

@@ -79,7 +79,7 @@ func TestRestoreByMistakeIsUndone(t *testing.T) {
 	merges(6, elsewhere, "--dry-run")
 	merges(2, copied, "--key", keys[1], "--yes")
 	for i, section := range []string{"Recovering a deleted key or secret", "Merging"} {
-		for _, command := range docCommands(t, "recovery.md", section) {
+		for _, command := range commandArgs(t, "operations/recovery.md", section) {
 			o.must(nil, command...)
 		}
 		merges(2-2*i, elsewhere, "--dry-run") // Each section recovers one key and its alias.

@@ -8,11 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -22,7 +22,7 @@ import (
 type mover struct {
 	t    *testing.T
 	c    *testcluster.Cluster
-	page []string // Every second element is a code block that begins with its language.
+	page string // the page's path
 	dir  string
 	env  []string
 }
@@ -32,9 +32,7 @@ func newMover(t *testing.T, pageName string, programs ...string) *mover {
 	for _, name := range programs {
 		need.Program(t, name)
 	}
-	page, err := os.ReadFile("../docs/integrations/" + pageName)
-	check(t, err)
-	m := &mover{t: t, page: strings.Split(string(page), "```"), dir: t.TempDir()}
+	m := &mover{t: t, page: docs + "integrations/" + pageName, dir: t.TempDir()}
 	twoRegions := func(_ int, c *config.Node) { c.Regions = []string{"us-east-1", "eu-west-1"} }
 	m.c = testcluster.Start(t, testcluster.Options{Nodes: 1, Config: twoRegions})
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(m.dir, "lockstep")))
@@ -45,13 +43,7 @@ func newMover(t *testing.T, pageName string, programs ...string) *mover {
 // follow runs the code block that contains text.
 func (m *mover) follow(text string) {
 	m.t.Helper()
-	for i := 1; i < len(m.page); i += 2 {
-		if commands, ok := strings.CutPrefix(m.page[i], "sh\n"); ok && strings.Contains(commands, text) {
-			m.run(commands)
-			return
-		}
-	}
-	m.t.Fatalf("the page has no commands with %q", text)
+	m.run(manual.BlockWith(m.t, m.page, text))
 }
 
 func (m *mover) run(commands string) string {

@@ -2,14 +2,16 @@ package integration
 
 import (
 	"maps"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
+
+const issuersPage = docs + "operations/access.md"
 
 // issuerRecipes follows "Pods and pipelines" with tokens that have the claims which each issuer documents. A mock signs
 // them. Providers with a real issuer's URL get pinned keys, so that the node contacts only the mock.
@@ -30,7 +32,7 @@ func (r issuerRecipes) find(t *testing.T, pattern string) string {
 }
 
 func (r issuerRecipes) block(t *testing.T, text string) string {
-	return r.find(t, "```sh\n([^`]*"+regexp.QuoteMeta(text)+"[^`]*)```")
+	return manual.BlockWith(t, issuersPage, text)
 }
 
 // login runs a command as a role, with a token that merges the claims. It expects a refusal with the given text, or
@@ -51,9 +53,7 @@ func (r issuerRecipes) login(t *testing.T, role, refusal string, claims ...map[s
 
 func TestRecipesForIssuers(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/operations/access.md")
-	check(t, err)
-	r := issuerRecipes{newSecretsPage(t), oidctest.New(t), string(page)}
+	r := issuerRecipes{newSecretsPage(t), oidctest.New(t), manual.Section(t, issuersPage, "")}
 	r.write(t, "issuer.pem", r.CA())
 	r.write(t, "issuer.json", r.Keys())
 	t.Run("Kubernetes", r.kubernetes)

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -127,21 +128,13 @@ func bash(t *testing.T, dir string, env []string, script string) string {
 	return string(out)
 }
 
-// restBlocks returns the code blocks of a section of the REST page.
-func restBlocks(t *testing.T, section string) (blocks []string) {
-	t.Helper()
-	text := pageSection(t, "integrations/rest.md", section)
-	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(text, -1) {
-		blocks = append(blocks, block[1])
-	}
-	return blocks
-}
+const restPage = docs + "integrations/rest.md"
 
 // followRESTPage runs the page's requests as the user that the page creates, and returns that user's environment.
 func followRESTPage(t *testing.T, c *setupCluster) []string {
 	need.Program(t, "curl")
 	need.Program(t, "jq")
-	connecting := restBlocks(t, "Connecting")
+	connecting := manual.Blocks(t, restPage, "Connecting")
 	created := bash(t, c.dir, c.env(), connecting[0])
 	accessKey := regexp.MustCompile(`(?s)(AKIA\w+).*?(?i:secret.access.key)\W+(\S+)`).FindStringSubmatch(created)
 	if accessKey == nil {
@@ -154,7 +147,8 @@ func followRESTPage(t *testing.T, c *setupCluster) []string {
 	user = slices.Clip(append(user, "PATH="+os.Getenv("PATH")))
 	asUser := func(script string) []string { return strings.Fields(bash(t, c.dir, user, connecting[2]+script)) }
 
-	envelope, rotation := restBlocks(t, "Envelope encryption"), restBlocks(t, "Rotation and re-encryption")
+	envelope := manual.Blocks(t, restPage, "Envelope encryption")
+	rotation := manual.Blocks(t, restPage, "Rotation and re-encryption")
 	said := asUser(envelope[0] + `jq -r '.plaintext, .ciphertext, .key_material_id' <<<"$key"` + "\n" + envelope[1])
 	dataKey, stored, version := said[0], "wrapped="+said[1]+"\n", said[2]
 	if raw, _ := base64.StdEncoding.DecodeString(dataKey); len(raw) != 32 || said[3] != dataKey {
@@ -170,7 +164,7 @@ func followRESTPage(t *testing.T, c *setupCluster) []string {
 	if said := asUser(stored + otherRecord); !slices.Equal(said, []string{"invalid_ciphertext"}) {
 		t.Errorf("with another context: %q", said)
 	}
-	if said := asUser(restBlocks(t, "Reading a secret")[0]); !slices.Equal(said, []string{"example"}) {
+	if said := asUser(manual.Blocks(t, restPage, "Reading a secret")[0]); !slices.Equal(said, []string{"example"}) {
 		t.Errorf("the secret: %q", said)
 	}
 	if said := asUser("api /v1/keys -d {} | jq -r .error.code || true"); !slices.Contains(said, "access_denied") {
@@ -184,7 +178,7 @@ func followRESTPage(t *testing.T, c *setupCluster) []string {
 func TestDevFolderByThePage(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "git")
-	blocks, dir := restBlocks(t, "Lockstep in your tests"), t.TempDir()
+	blocks, dir := manual.Blocks(t, restPage, "Lockstep in your tests"), t.TempDir()
 	start := strings.Replace(blocks[0], "lockstep dev", fmt.Sprint("lockstep dev --base-port ", freeBase(t, 4)), 1)
 	const fixture = "echo -n $LOCKSTEP_SECRET_ACCESS_KEY | lockstep encrypt alias/app >fixture\n"
 	bash(t, dir, nil, start+`trap 'kill "$kms" 2>/dev/null || true' EXIT

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -70,12 +71,10 @@ func newSecretsPage(t *testing.T) secretsPage {
 		"https://kms.example.com:8400", "http://"+node.Config.VaultListen, "https://gitlab.example.com", ci.URL(),
 		"--client-id", "--ca-file ca.pem --client-id", `"1m"`, `"1s"`, "/usr/bin", p.dir, "/usr/local/bin", p.dir,
 		"/etc", p.dir, "/run/shop", p.dir, "/var/run/secrets/lockstep", p.dir)
-	page, err := os.ReadFile("../docs/integrations/secrets.md")
-	check(t, err)
-	for section := range strings.SplitSeq(local.Replace(string(page[2:])), "\n## ") {
-		heading, _, _ := strings.Cut(section, "\n")
-		for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1) {
-			p.blocks[heading] = append(p.blocks[heading], block[1])
+	for _, heading := range []string{"Secrets in applications", "Shell scripts", "systemd", "Containers", "CI jobs",
+		"OpenBao Agent", "Changing a secret"} {
+		for _, block := range manual.Blocks(t, docs+"integrations/secrets.md", heading) {
+			p.blocks[heading] = append(p.blocks[heading], local.Replace(block))
 		}
 	}
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(p.dir, "lockstep")))

@@ -8,7 +8,10 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
+
+const docs = "../docs/"
 
 // follow runs the given code block of a section of a page under docs, and returns the commands' output.
 func follow(t *testing.T, c *testcluster.Cluster, file, section string, block int) string {
@@ -19,10 +22,8 @@ func follow(t *testing.T, c *testcluster.Cluster, file, section string, block in
 // followIn is like follow, but runs the commands in dir.
 func followIn(t *testing.T, c *testcluster.Cluster, dir, file, section string, block int) string {
 	t.Helper()
-	text := pageSection(t, file, section)
-	blocks := strings.Split(text, "```\n") // Text and code blocks alternate.
 	var said strings.Builder
-	for line := range strings.Lines(blocks[2*block+1]) {
+	for line := range strings.Lines(manual.Blocks(t, docs+file, section)[block]) {
 		line, _, _ = strings.Cut(line, " #")
 		cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), strings.Fields(line)[1:]...)
 		cmd.Env, cmd.Dir = environment(c), dir
@@ -35,20 +36,31 @@ func followIn(t *testing.T, c *testcluster.Cluster, dir, file, section string, b
 	return said.String()
 }
 
-// pageSection returns the text under a heading of a page under docs.
-func pageSection(t *testing.T, file, section string) string {
+// commandLines returns the lines of the given code block of a section of a page under docs.
+func commandLines(t *testing.T, file, section string, block int) []string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/" + file)
-	check(t, err)
-	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
-	return text
+	code := manual.Blocks(t, docs+file, section)[block]
+	if !strings.HasPrefix(code, "lockstep ") {
+		t.Fatalf("%s has %q under %q, want lockstep commands", file, code, section)
+	}
+	return strings.Split(strings.TrimSuffix(code, "\n"), "\n")
+}
+
+// commandArgs returns the arguments of the commands in the code blocks of a section of a page under docs.
+func commandArgs(t *testing.T, file, section string) (all [][]string) {
+	t.Helper()
+	for block := range manual.Blocks(t, docs+file, section) {
+		for _, line := range commandLines(t, file, section, block) {
+			all = append(all, strings.Fields(line)[1:])
+		}
+	}
+	return all
 }
 
 // inlineCommands returns the arguments of the commands that a section of a page under docs quotes in its text.
 func inlineCommands(t *testing.T, file, section string) (all [][]string) {
 	t.Helper()
-	text := pageSection(t, file, section)
+	text, _ := manual.Split(manual.Section(t, docs+file, section))
 	for i, span := range strings.Split(text, "`") {
 		if words := strings.Fields(span); i%2 == 1 && len(words) > 1 && words[0] == "lockstep" {
 			all = append(all, words[1:])

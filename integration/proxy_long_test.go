@@ -26,6 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -41,11 +42,7 @@ func recipe(t *testing.T, file string) string {
 		check(t, err)
 		return string(config)
 	}
-	page, err := os.ReadFile("../docs/operations/nodes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for block := range strings.SplitSeq(string(page), "```\n") {
+	for _, block := range manual.Blocks(t, docs+"operations/nodes.md", "") {
 		if first, _, _ := strings.Cut(block, "\n"); strings.HasPrefix(first, "# ") && strings.HasSuffix(first, file) {
 			return block
 		}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -104,28 +103,12 @@ func (r *rekeying) opens(share string) bool {
 	return code != kms.CodeShareSuperseded
 }
 
-// pageBlock returns the command lines of the code block under a heading of a page.
-func pageBlock(t *testing.T, page, heading string) []string {
-	t.Helper()
-	text, err := os.ReadFile(page)
-	check(t, err)
-	wrapped := regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(heading), " ", `\s+`) + "\n")
-	parts := wrapped.Split(string(text), 2)
-	_, block, _ := strings.Cut(parts[len(parts)-1], "\n```\n")
-	block, _, _ = strings.Cut(block, "\n```\n")
-	if lines := strings.Split(block, "\n"); len(parts) == 2 && strings.HasPrefix(lines[0], "lockstep ") {
-		return lines
-	}
-	t.Fatalf("%s has no commands under %s", page, heading)
-	return nil
-}
-
 // TestRekeyCeremony follows docs/operations/key-shares.md on a serving cluster, with a power cut after each step.
 func TestRekeyCeremony(t *testing.T) {
 	t.Parallel()
 	r := newRekeying(t)
 	old := r.c.Shares
-	lines := pageBlock(t, "../docs/operations/key-shares.md", "## Replacing key shares")
+	lines := commandLines(t, "operations/key-shares.md", "Replacing key shares", 0)
 	if len(lines) != 4 {
 		t.Fatalf("the page has %q", lines)
 	}
@@ -242,7 +225,7 @@ func TestSharesToRecipients(t *testing.T) {
 	}
 	c.Nodes[0].WaitServing()
 	var said []byte
-	for _, line := range pageBlock(t, "../docs/operations/key-shares.md", "## Sending shares to their holders") {
+	for _, line := range commandLines(t, "operations/key-shares.md", "Sending shares to their holders", 0) {
 		said = sh(line, old.String())
 	}
 	if !strings.Contains(string(said), "NOT PROVEN   2\n") {
@@ -252,7 +235,7 @@ func TestSharesToRecipients(t *testing.T) {
 	// The access key is lost, and the shares are used to create a new access key.
 	env = append(env, "LOCKSTEP_ACCESS_KEY_ID=", "LOCKSTEP_SECRET_ACCESS_KEY=")
 	var found client.RootAccessKeyAnswer
-	newRootKey := pageBlock(t, "../docs/operations/key-shares.md", "## When the last root access key is lost")[0]
+	newRootKey := commandLines(t, "operations/key-shares.md", "When the last root access key is lost", 0)[0]
 	check(t, json.Unmarshal(sh(newRootKey+" -o json", old.String()), &found))
 	if _, err := c.NewClient(found.AccessKeyID, string(found.SecretAccessKey), c.Nodes[0]).ListAccounts(background(t), &kms.ListRequest{}); err != nil {
 		t.Errorf("the new access key: %v", err)

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -36,10 +37,10 @@ func TestRsyslog(t *testing.T) {
 		"/etc/lockstep/logs-ca.pem", c.CACert(), "/etc/rsyslog/ca.pem", c.CACert(), "/etc/lockstep", n.Dir,
 		"/etc/rsyslog/logs", n.Dir+"/node", "/var/log", dir, "/mnt", dir, "kms1", n.Name,
 		"/usr/libexec/lockstep/archive-audit.sh", "sh ../deploy/archive-audit.sh")
-	section := func(name string) []string {
-		return strings.Split(local.Replace(pageSection(t, "operations/audit.md", name)), "```")
+	code := func(section string, block int) string {
+		return local.Replace(manual.Blocks(t, docs+"operations/audit.md", section)[block])
 	}
-	sending, verifying := section("Forwarding records"), section("Verifying the audit log")
+	const sending, verifying = "Forwarding records", "Verifying the audit log"
 	run := func(block, command string) string {
 		t.Helper()
 		_, args, _ := strings.Cut(block, "lockstep "+command)
@@ -52,10 +53,10 @@ func TestRsyslog(t *testing.T) {
 		}
 		return string(out)
 	}
-	check(t, yaml.Unmarshal([]byte(strings.TrimPrefix(sending[1], "yaml")), &n.Config))
+	check(t, yaml.Unmarshal([]byte(code(sending, 0)), &n.Config))
 	n.Config.Audit.MaxSize = 1 << 20
 	n.Configure(n.Config)
-	check(t, os.WriteFile(dir+"/rsyslog.conf", []byte(sending[3]), 0o600))
+	check(t, os.WriteFile(dir+"/rsyslog.conf", []byte(code(sending, 1)), 0o600))
 	startRsyslog := func() *launch.Process {
 		p, err := launch.Start(exec.Command("/usr/sbin/rsyslogd", "-n", "-iNONE", "-f", dir+"/rsyslog.conf"))
 		check(t, err)
@@ -111,15 +112,15 @@ func TestRsyslog(t *testing.T) {
 		return len(found) > 0
 	})
 	check(t, os.MkdirAll(dir+"/archive/lockstep", 0o700))
-	check(t, exec.Command("sh", "-c", strings.TrimPrefix(section("Archiving files")[1], "sh")).Run())
-	run(verifying[1], "audit checkpoint")
+	check(t, exec.Command("sh", "-c", code("Archiving files", 0)).Run())
+	run(code(verifying, 0), "audit checkpoint")
 	check(t, n.Stop())
 	wait.Until(t, "rsyslog has the last record", func() bool { return collected(`"AuditStopped"`) })
 
-	if out := run(verifying[1], "audit verify"); !strings.Contains(out, "log is complete") {
+	if out := run(code(verifying, 0), "audit verify"); !strings.Contains(out, "log is complete") {
 		t.Error("the node's file is not complete")
 	}
-	if out := run(sending[5], "audit verify"); !strings.Contains(out, "intact but incomplete") {
+	if out := run(code(sending, 2), "audit verify"); !strings.Contains(out, "intact but incomplete") {
 		t.Error("the collector's copy is not intact but incomplete")
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
-const sitesPage = "../docs/operations/sites.md"
+const sitesPage = "operations/sites.md"
 
 // startTwoSites starts three voters at site a and three replicas at site b, which can unseal themselves.
 func startTwoSites(t *testing.T, processes bool) (r *rekeying, a, b []*testcluster.Node) {
@@ -72,7 +72,7 @@ func followSitesPage(t *testing.T, mergeDirectory bool) {
 			t.Logf("$ %s\n%s", line, r.mustRun(line, c.Shares[:3]))
 		}
 	}
-	run(pageBlock(t, sitesPage, "with the share holders:")...)
+	run(commandLines(t, sitesPage, "Setting it up", 1)...)
 	key := createKey(t, c.Client(), "both have it")
 	changes := prepareLostChanges(r)
 	session, err := c.Client().GetSessionToken(ctx, &kms.GetSessionTokenRequest{})
@@ -82,15 +82,15 @@ func followSitesPage(t *testing.T, mergeDirectory bool) {
 		defer keepCalling(t, func() error { return roundTrip(ctx, key, app, app) })()
 	}
 
-	back := pageBlock(t, sitesPage, "## Failback")
+	back := commandLines(t, sitesPage, "Failback", 0)
 	stop := keepCalling(t, func() error {
 		_, err := a[0].Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		return err
 	})
-	run(pageBlock(t, sitesPage, "## Planned switchover")[0], back[1])
+	run(commandLines(t, sitesPage, "Planned switchover", 0)[0], back[1])
 	stop()
 
-	takeOver := pageBlock(t, sitesPage, "## Failover")
+	takeOver := commandLines(t, sitesPage, "Failover", 0)
 	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "needs no failover")
 	for _, near := range a {
 		for _, far := range b {
@@ -144,7 +144,7 @@ func followSitesPage(t *testing.T, mergeDirectory bool) {
 	if mergeDirectory {
 		kept := a[0].DataDir() + ".kept"
 		check(t, errors.Join(a[0].Stop(), os.Rename(a[0].DataDir(), kept)))
-		byHand := pageBlock(t, sitesPage, "### A node that cannot be reached")[0]
+		byHand := commandLines(t, sitesPage, "A node that cannot be reached", 0)[0]
 		run(strings.Replace(byHand, "/kept/a1", kept, 1) + " --yes")
 		a[0].Start()
 	}

@@ -19,7 +19,7 @@ func withTPMs(t *testing.T, scheme string) (r *rekeying, tpms []*tpmtest.Emulato
 	r = rekeyingOf(t, testcluster.Options{Processes: true, Config: func(i int, c *config.Node) {
 		c.AutoUnseal = scheme + tpms[i].Path
 	}})
-	lines := pageBlock(t, "../docs/operations/key-shares.md", "### A TPM")
+	lines := commandLines(t, "operations/key-shares.md", "A TPM", 0)
 	add = func(i int) {
 		t.Helper()
 		command, _, _ := strings.Cut(lines[i], "https://")

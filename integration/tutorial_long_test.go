@@ -11,28 +11,31 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
-// TestTutorial runs the sh blocks of docs/tutorial.md in one shell against 'lockstep dev'. A line that ends in
+// TestTutorial runs the commands of docs/tutorial.md in one shell against 'lockstep dev'. A line that ends in
 // "# fails" must fail, and a text block must appear in the output of the block before it.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"aws", "curl", "jq"} {
 		need.Program(t, name)
 	}
-	page, err := os.ReadFile("../docs/tutorial.md")
-	check(t, err)
+	_, blocks := manual.Split(manual.Section(t, docs+"tutorial.md", ""))
 	const separator = "--- next block"
 	var script string
-	var want []string // the expected output of each sh block
+	var want []string // the expected output of each block of commands
 	mustFail := regexp.MustCompile(`(?m)^(.*?) +# fails$`)
-	for _, block := range regexp.MustCompile("(?s)```(sh|text)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		if block[1] == "text" {
-			want[len(want)-1] = strings.TrimSpace(block[2])
+	for _, block := range blocks {
+		if strings.HasPrefix(block.Code, "lockstep dev ") {
+			continue // The test starts the cluster itself, on free ports.
+		}
+		if block.Language == "text" {
+			want[len(want)-1] = strings.TrimSpace(block.Code)
 			continue
 		}
-		script += mustFail.ReplaceAllString(block[2], "if $1; then exit 1; fi") + "echo " + separator + "\n"
+		script += mustFail.ReplaceAllString(block.Code, "if $1; then exit 1; fi") + "echo " + separator + "\n"
 		want = append(want, "")
 	}
 	if len(want) < 5 {

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
 // TestHSMUnderSystemd follows docs/operations/hsm.md with the package, so that SoftHSM runs in the unit's sandbox.
@@ -15,11 +17,10 @@ func TestHSMUnderSystemd(t *testing.T) {
 	if deb == "" {
 		t.Skip("LOCKSTEP_TEST_DEB names no package")
 	}
-	page, err := os.ReadFile("../../docs/operations/hsm.md")
-	check(t, err)
-	parts := strings.Split(strings.NewReplacer("/usr/lib/vendor/libpkcs11.so", "/usr/lib/softhsm/libsofthsm2.so",
-		"sha256", "sha1", "--login", "--login --pin 123456").Replace(string(page)), "```\n")
-	makeKey, settings, try, config, add := parts[1], parts[3], parts[5], parts[7], parts[9]
+	local := strings.NewReplacer("/usr/lib/vendor/libpkcs11.so", "/usr/lib/softhsm/libsofthsm2.so",
+		"sha256", "sha1", "--login", "--login --pin 123456")
+	code := func(i int) string { return local.Replace(manual.Blocks(t, "../../docs/operations/hsm.md", "")[i]) }
+	makeKey, settings, try, config, add := code(0), code(1), code(2), code(3), code(4)
 
 	n := &packagedNode{machine: bootAll(t, filepath.Dir(deb), "kms1")["kms1"]}
 	n.sh("dpkg --install /mnt/" + filepath.Base(deb))
@@ -40,6 +41,6 @@ func TestHSMUnderSystemd(t *testing.T) {
 
 	n.run("root", "wrong\n", settings+"systemctl restart lockstep")
 	n.await("grep CKR_PIN_INCORRECT /var/lib/lockstep/data/auto-unseal.stopped")
-	n.run("root", "123456\n", settings+parts[11])
+	n.run("root", "123456\n", settings+code(5))
 	n.await("lockstep health")
 }

@@ -11,20 +11,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
 const installPage = "deploy/install.md"
 
 // blocks returns the code blocks under a heading of a page under docs.
-func blocks(t *testing.T, file, heading string, want int) (all []string) {
+func blocks(t *testing.T, file, heading string, want int) []string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/" + file)
-	check(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		all = append(all, block[1])
-	}
+	all := manual.Blocks(t, "../../docs/"+file, heading)
 	if len(all) != want {
 		t.Fatalf("%q has %d code blocks, and the test follows %d", heading, len(all), want)
 	}
