@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -51,9 +50,8 @@ func TestVerifyTakesAnInventoryOfOpenBao(t *testing.T) {
 	bao.do(t, "PUT", "auth/approle/login", jenkins) // Its token, entity and alias are no difference.
 	bao.run(t, c, true, "cd "+m.Dir+"; "+m.Block("--draft")+"\n"+moveCommand+"; (. ./access.sh); "+
 		"lockstep role secret-id import approle-jenkins <<<"+jenkins["secret_id"].(string))
-	guide := must(os.ReadFile("../../../docs/" + page))
 	bao.do(t, "PUT", "sys/policies/acl/verify", object{ // The first policy can neither export nor change keys.
-		"policy": string(regexp.MustCompile("(?s)```hcl(.*?)```").FindSubmatch(guide)[1])})
+		"policy": m.Block(`path "sys/mounts"`)})
 	token := bao.do(t, "PUT", "auth/token/create", object{"policies": []string{"verify"}})["client_token"]
 	reader := bao.as(token.(string))
 	reader.run(t, c, true, verifyCommand)

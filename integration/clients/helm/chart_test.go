@@ -29,6 +29,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/kubernetes/scheme"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
 const (
@@ -53,13 +55,7 @@ func read(t *testing.T, name string) string {
 // block returns the first code block of the Kubernetes page that contains text.
 func block(t *testing.T, text string) string {
 	t.Helper()
-	for i, part := range strings.Split(read(t, "docs/deploy/containers.md"), "```") {
-		if _, code, _ := strings.Cut(part, "\n"); i%2 == 1 && strings.Contains(code, text) {
-			return code
-		}
-	}
-	t.Fatalf("the page has no block with %q", text)
-	return ""
+	return new(cluster.Cluster).Manual(t, "deploy/containers.md").Block(text)
 }
 
 // load reads the chart. LOCKSTEP_TEST_CHART names a packed one to use instead of the source.

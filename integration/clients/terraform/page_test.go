@@ -1,8 +1,6 @@
 package terraform
 
 import (
-	"os"
-	"regexp"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -15,17 +13,9 @@ import (
 // TestRightsOfThePage creates a user with the policy in docs/integrations/terraform.md, and does as that user
 // everything that the page says the policy allows.
 func TestRightsOfThePage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/integrations/terraform.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	policy := regexp.MustCompile("(?s)```json\n(.*?)```").FindSubmatch(page)
-	if policy == nil {
-		t.Fatal("the page has no policy")
-	}
 	p := newProvider(t)
 	role := p.role(unique("grantee-"))
-	_, id, secret := p.user(string(policy[1]))
+	_, id, secret := p.user(p.c.Manual(t, "integrations/terraform.md").Block(`"tag:GetResources"`))
 	as := func(region string) *provider {
 		q, cfg := *p, p.c.Config(t)
 		cfg.Region, cfg.Credentials = region, credentials.NewStaticCredentialsProvider(id, secret, "")
@@ -41,7 +31,7 @@ func TestRightsOfThePage(t *testing.T) {
 	q.updateKey(key, c, is)
 	q.updateEnabled(key, true)
 	alias := unique("alias/page-")
-	_, err = q.kms.CreateAlias(q.ctx, &kms.CreateAliasInput{AliasName: &alias, TargetKeyId: &key})
+	_, err := q.kms.CreateAlias(q.ctx, &kms.CreateAliasInput{AliasName: &alias, TargetKeyId: &key})
 	q.check("CreateAlias", err)
 	_, err = q.kms.UpdateAlias(q.ctx, &kms.UpdateAliasInput{AliasName: &alias, TargetKeyId: &key})
 	q.check("UpdateAlias", err)

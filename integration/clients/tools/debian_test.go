@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -31,19 +30,9 @@ func probe(t *testing.T, packages, program string, args ...string) {
 // The block must set an endpoint: these clients ignore AWS_ENDPOINT_URL and would call AWS.
 func sample(t *testing.T, c *cluster.Cluster, pageName, marker string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/integrations/" + pageName)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const endpoint = "kms.example.com:8200"
-	for i, block := range strings.Split(string(page), "```") {
-		if i%2 == 1 && strings.Contains(block, marker) && strings.Contains(block, endpoint) {
-			_, code, _ := strings.Cut(block, "\n")
-			return strings.NewReplacer(endpoint, strings.TrimPrefix(c.URL, "https://"), "/etc/lockstep/ca.pem", c.CAFile).Replace(code)
-		}
-	}
-	t.Fatalf("docs/integrations/%s has no block with %s and %s", pageName, marker, endpoint)
-	return ""
+	page := c.Manual(t, "integrations/"+pageName)
+	code := page.Block(marker, "kms.example.com:8200", strings.TrimPrefix(c.URL, "https://"))
+	return strings.ReplaceAll(code, "/etc/lockstep/ca.pem", c.CAFile)
 }
 
 // disable disables a key and waits until every node has applied the change. It relies on DescribeKey being
