@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
 const module = "github.com/lockstep-kms/lockstep"
@@ -341,12 +343,7 @@ func TestArchitectureShowsEveryPackage(t *testing.T) {
 
 // CONTRIBUTING.md says where a change begins: that is there.
 func TestChangesBeginWhereContributingSays(t *testing.T) {
-	page, err := os.ReadFile("CONTRIBUTING.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(page), "\n## How do I add")
-	table, _, _ = strings.Cut(table, "\n## ")
+	table := manual.Section(t, "CONTRIBUTING.md", "How do I add ...")
 	named := regexp.MustCompile("`((?:[a-z]+/)+[a-z]+(?:\\.go|\\.md)?)`").FindAllStringSubmatch(table, -1)
 	if len(named) < 20 {
 		t.Fatalf("%d files are named", len(named))

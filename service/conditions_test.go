@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -224,11 +225,7 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 	for _, x := range trials {
 		tried[family(x.key)] = "here"
 	}
-	page, err := os.ReadFile("../docs/reference/compatibility.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, list, _ := strings.Cut(string(page), "\n## Condition keys\n")
+	list := manual.Section(t, "../docs/reference/compatibility.md", "Condition keys")
 	list, _, _ = strings.Cut(list, "\nOthers: ")
 	list += "`kms:CustomerMasterKeySpec` `kms:CustomerMasterKeyUsage`" // AWS's older names
 	inPage := map[string]string{}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
 // shapeNames maps AWS's names for the structures inside requests and responses to their types.
@@ -58,12 +60,10 @@ func cell(t reflect.Type) string {
 // TestPageOfCompatibility checks docs/reference/aws-kms.md against the shapes. Every operation and structure must be
 // named in one row, and the rows must name nothing else. Their fields must match testdata/fields.txt.
 func TestPageOfCompatibility(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/aws-kms.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	const path = "../../docs/reference/aws-kms.md"
+	page := manual.Section(t, path, "")
 	rows := map[string]int{}
-	_, tables, _ := strings.Cut(string(page), "\n## Operations\n")
+	tables := manual.Section(t, path, "Operations") + manual.Section(t, path, "Structures")
 	firstCells := regexp.MustCompile("(?m)^\\| `[^|]+").FindAllString(tables, -1)
 	for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(strings.Join(firstCells, ""), -1) {
 		rows[m[1]]++
@@ -120,7 +120,7 @@ func TestPageOfCompatibility(t *testing.T) {
 			}
 		}
 	}) {
-		if !strings.Contains(string(page), kind) {
+		if !strings.Contains(page, kind) {
 			t.Errorf("the page does not name %s", kind)
 		}
 	}

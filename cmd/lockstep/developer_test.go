@@ -1,9 +1,10 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
 func TestEnvFileReferences(t *testing.T) {
@@ -55,10 +56,7 @@ func TestReplacingAKeyByThePage(t *testing.T) {
 	shop := root.hires("shop")
 	root.does("key create --alias app", "key allow app --user shop")
 	old := shop.does("encrypt app")
-	page, err := os.ReadFile("../../docs/reference/keys.md")
-	mustSucceed(t, err)
-	_, section, _ := strings.Cut(string(page), "### Replacing a key")
-	for line := range strings.Lines(strings.Split(section, "```")[1]) {
+	for line := range strings.Lines(manual.Blocks(t, "../../docs/reference/keys.md", "Replacing a key")[0]) {
 		if command, ok := strings.CutPrefix(line, "lockstep "); ok {
 			root.does(command)
 		}

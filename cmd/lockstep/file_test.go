@@ -7,12 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"filippo.io/age"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -250,14 +250,9 @@ func TestTooMuchInputPointsToFile(t *testing.T) {
 func TestFilesPageWithAge(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "age")
-	page, err := os.ReadFile("../../docs/reference/keys.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, page, _ = bytes.Cut(page, []byte("\n## Files\n"))
 	script := "seq 30000 > backup.tar\n"
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(page, -1) {
-		script += string(block[1]) + "cmp backup.tar restored.tar; rm restored.tar\n"
+	for _, block := range manual.Blocks(t, "../../docs/reference/keys.md", "Files") {
+		script += block + "cmp backup.tar restored.tar; rm restored.tar\n"
 	}
 	script += `lockstep file decrypt < second.tar.age | cmp - backup.tar
 lockstep file identity > identity; age -d -i identity second.tar.age | cmp - backup.tar

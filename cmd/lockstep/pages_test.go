@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
 // shellWords splits a command line as a shell does, up to the end of its first command.
@@ -74,15 +75,17 @@ func pages(t *testing.T) map[string]string {
 func TestPagesLinkToWhatIsThere(t *testing.T) {
 	all := pages(t)
 	headings := map[string]bool{}
-	blocks, heading := regexp.MustCompile("(?s)```.*?```"), regexp.MustCompile(`(?m)^#+ (.*)$`)
+	heading := regexp.MustCompile(`(?m)^#+ (.*)$`)
 	for path, text := range all {
-		for _, h := range heading.FindAllStringSubmatch(blocks.ReplaceAllString(text, ""), -1) {
+		prose, _ := manual.Split(text)
+		for _, h := range heading.FindAllStringSubmatch(prose, -1) {
 			anchor := regexp.MustCompile(`[^\w\- ]`).ReplaceAllString(strings.ToLower(h[1]), "")
 			headings[path+"#"+strings.ReplaceAll(anchor, " ", "-")] = true
 		}
 	}
 	for path, text := range all {
-		for _, link := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(blocks.ReplaceAllString(text, ""), -1) {
+		prose, _ := manual.Split(text)
+		for _, link := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(prose, -1) {
 			file, anchor, named := strings.Cut(link[1], "#")
 			if strings.Contains(link[1], "://") {
 				continue
@@ -106,12 +109,7 @@ func TestPagesNameCommands(t *testing.T) {
 	all := pages(t)
 	delete(all, "../../CHANGELOG.md") // The changelog names removed commands.
 	for path, text := range all {
-		for i, part := range strings.Split(text, "```") {
-			commands, whole := span, i%2 == 1 // Outside a code block, a command may be named without its arguments.
-			if whole {
-				// In the header of an age file, "-> lockstep" begins a stanza.
-				commands, part = line, strings.NewReplacer("\\\n", " ", "-> lockstep", "").Replace(part)
-			}
+		validate := func(commands *regexp.Regexp, part string, whole bool) {
 			for _, found := range commands.FindAllStringSubmatch(part, -1) {
 				seen++
 				if err := validateCommandLine(strings.NewReplacer("[", "", "]", "").Replace(found[1]),
@@ -119,6 +117,13 @@ func TestPagesNameCommands(t *testing.T) {
 					t.Errorf("%s: lockstep %s: %v", path, found[1], err)
 				}
 			}
+		}
+
+		prose, blocks := manual.Split(text)
+		validate(span, prose, false) // Outside a code block, a command may be named without its arguments.
+		for _, block := range blocks {
+			// In the header of an age file, "-> lockstep" begins a stanza.
+			validate(line, strings.NewReplacer("\\\n", " ", "-> lockstep", "").Replace(block.Code), true)
 		}
 	}
 	if seen < 150 {

@@ -1,10 +1,10 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
@@ -24,12 +24,7 @@ create() { lockstep key create --key-spec $1 --key-usage ${2:-SIGN_VERIFY} --ali
 }
 
 func TestSigningPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/keys.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(page), "## Key types\n")
-	block := strings.Split(section, "```\n")[1]
+	block := manual.Blocks(t, "../../docs/reference/keys.md", "Key types")[0]
 	sign := strings.TrimPrefix(strings.Split(block, "\n")[2], "lockstep ")
 	runSigning(t, block+`
 fails overwrite sign alias/release --in build.tar --out ./build.tar

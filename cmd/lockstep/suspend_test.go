@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/kms"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -31,12 +32,9 @@ func TestOffboardingPage(t *testing.T) {
 	shop.hires("app")
 	session := shop.inSession("deployer")
 	session.does("whoami")
-	page, err := os.ReadFile("../../docs/operations/offboarding.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	blocks := manual.Blocks(t, "../../docs/operations/offboarding.md", "")
 	says := []string{"user/app", "assumed-role/deployer", "shop", "suspended", "no longer suspended"}
-	for line := range strings.Lines(string(page)) {
+	for line := range strings.Lines(strings.Join(blocks, "")) {
 		if command, ok := strings.CutPrefix(line, "lockstep "); ok {
 			admin.gets(0, command, says[0])
 			says = says[1:]

@@ -2,11 +2,11 @@ package main
 
 import (
 	"net/http/httptest"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -34,14 +34,14 @@ func newVolumeRig(t *testing.T) *volumeRig {
 // runDocBlock runs the code block of docs/integrations/volumes.md that contains text.
 func (r *volumeRig) runDocBlock(text string) {
 	r.t.Helper()
-	page, err := os.ReadFile("../../docs/integrations/volumes.md")
-	for block := range strings.SplitSeq(strings.ReplaceAll(string(page), "/dev/sdb", "disk"), "```") {
-		if script, ok := strings.CutPrefix(block, "sh\n"); ok && strings.Contains(script, text) && !strings.Contains(script, "/dev/") {
+	for _, block := range manual.Blocks(r.t, "../../docs/integrations/volumes.md", "") {
+		script := strings.ReplaceAll(block, "/dev/sdb", "disk")
+		if strings.Contains(script, text) && !strings.Contains(script, "/dev/") {
 			r.ok(script)
 			return
 		}
 	}
-	r.t.Fatalf("the page has no commands with %q: %v", text, err)
+	r.t.Fatalf("the page has no commands with %q, want a block that names no device but /dev/sdb", text)
 }
 
 func TestWhoCanListsTheVolumeHost(t *testing.T) {

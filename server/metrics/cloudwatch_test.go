@@ -2,20 +2,19 @@ package metrics
 
 import (
 	"encoding/json"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
 // The page's section on CloudWatch names only metrics and labels that the page's generated tables have.
 func TestCloudWatchSection(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	tables, section, _ := strings.Cut(string(page), "\n## CloudWatch\n")
+	const page = "../../docs/reference/metrics.md"
+	section := manual.Section(t, page, "CloudWatch")
+	tables, _, _ := strings.Cut(manual.Section(t, page, ""), section)
 	labelsOf := func(metric string) string {
 		row := regexp.MustCompile("\n\\| `" + metric + "` \\| \\w+ \\|([^|]*)").FindStringSubmatch(tables)
 		if row == nil {
@@ -26,14 +25,13 @@ func TestCloudWatchSection(t *testing.T) {
 	for _, metric := range regexp.MustCompile(`lockstep_\w+`).FindAllString(section, -1) {
 		labelsOf(metric)
 	}
-	_, config, _ := strings.Cut(section, "```json")
-	config, _, _ = strings.Cut(config, "```")
+	config := manual.BlockWith(t, page, `"metric_declaration":`)
 	_, list, _ := strings.Cut(config, `"metric_declaration":`)
 	var declarations []struct {
 		Dimensions [][]string
 		Selectors  []string `json:"metric_selectors"`
 	}
-	err = json.NewDecoder(strings.NewReader(list)).Decode(&declarations)
+	err := json.NewDecoder(strings.NewReader(list)).Decode(&declarations)
 	if err != nil || !json.Valid([]byte(config)) {
 		t.Fatalf("the agent's configuration is no JSON, or declares no metrics: %v", err)
 	}
