@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -45,6 +46,8 @@ func startNewestWorld(t *testing.T) *world {
 func TestRelease4SavesThisRelease(t *testing.T) { savesThisRelease(t, 4) }
 
 func TestRelease5SavesThisRelease(t *testing.T) { savesThisRelease(t, 5) }
+
+func TestLastReleaseSavesThisRelease(t *testing.T) { savesThisRelease(t, released.Last) }
 
 func savesThisRelease(t *testing.T, release int) {
 	t.Parallel()

@@ -106,6 +106,9 @@ func restoreKept(t *testing.T, release int) {
 	})
 	c.Unseal()
 	k.withoutSessions().askAgain(t, c, c.Nodes[0])
+	if release >= 6 {
+		finishRejection(t, c.Client())
+	}
 	if release >= 5 {
 		finishRejoin(t, c, k.LostCredential)
 		destroyWithApproval(t, c.Client(), "kv/approved", "a", "b") // A restore keeps approvers, but drops requests.
@@ -187,6 +190,10 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*config.
 		n.Start()
 		c.Unseal()
 	}
+	if release >= 6 {
+		keepDiscard(t, c)
+		before = len(readTrail(t, n))
+	}
 	w := newWorld(t, c, oidctest.New(t))
 	files := []string{"known.json", "audit.jsonl", "own/" + transport.CACertFile, "own/node.pem", "own/node-key.pem",
 		"data"}
@@ -194,6 +201,9 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*config.
 		w.addLevels(release, proxy)
 		if release >= 5 {
 			keepApprovals(t, c)
+		}
+		if release >= 6 {
+			keepRejection(t, c.Client())
 		}
 		var saved bytes.Buffer
 		must(c.Client().SaveSnapshot(background(t), &saved))
@@ -303,7 +313,8 @@ func openDirectory(t *testing.T, release int, archive string) {
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
-	if then := readState(t, n.DataDir()); sameDigests(t, then) == 0 && len(then.snapshots) > 0 {
+	// The other history has at most the snapshot that ends a discard, without the log before it.
+	if sameDigests(t, readState(t, n.DataDir())) == 0 && filepath.Base(archive) == "snapshot.tar.gz" {
 		t.Error("no digest of then could be compared")
 	}
 
@@ -317,6 +328,9 @@ func openDirectory(t *testing.T, release int, archive string) {
 	if err != nil || len(found.Events) != 1 {
 		t.Errorf("in the audit trail of then: %+v, %v", found, err)
 	}
+	if release >= 6 {
+		finishRejection(t, c.Client())
+	}
 	if release >= 5 {
 		readFormerState(t, c, k.FormerShares)
 		finishRejoin(t, c, k.LostCredential)
@@ -327,6 +341,9 @@ func openDirectory(t *testing.T, release int, archive string) {
 		w.addLevels(release, proxy)
 		if release >= 5 {
 			keepApprovals(t, c)
+		}
+		if release >= 6 {
+			keepRejection(t, c.Client())
 		}
 		check(t, c.Client().SaveSnapshot(background(t), io.Discard))
 	}
@@ -354,7 +371,9 @@ func recordFields(t *testing.T, n *testcluster.Node, from int) (all []string) {
 			fields[name] = append(fields[name], fieldsOf("", record)...)
 		}
 	}
+	byTimer := func(field string) bool { return strings.HasSuffix(field, ".records=Number") } // re-encryption
 	for name, names := range fields {
+		names = slices.DeleteFunc(names, byTimer)
 		all = append(all, released.Has(name, names))
 	}
 	return all

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -23,15 +24,16 @@ import (
 
 // TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
 // under load. No crypto call to a running node fails, no acknowledged key is lost, and the nodes' states stay equal.
-// Then the format level is raised, after which the old release can neither join nor return. The commands come from
-// docs/deploy/upgrades.md. Recent releases are also upgraded with the leader first, which that page does not advise.
+// If the old release lacks a level, that is then taken, after which the old release can neither join nor return.
+// Otherwise every node is rolled back. The commands come from docs/deploy/upgrades.md. Recent releases are also
+// upgraded with the leader first, which that page does not advise.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for release := range testcluster.Commits {
 		t.Run(fmt.Sprint("release", release), func(t *testing.T) {
 			t.Parallel()
 			t.Run("leader last", func(t *testing.T) { rollingUpgrade(t, release, false) })
-			if release >= level.Newest-1 {
+			if release >= released.Last-1 {
 				t.Run("leader first", func(t *testing.T) { rollingUpgrade(t, release, true) })
 			}
 		})
@@ -81,7 +83,11 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	u.checkFolderReport(order[0], release, 2)
 	u.swapBinary(order[0], now)
 	u.checkFolderReport(order[0], release, 3)
-	if release == level.Newest { // There is no higher level to raise to.
+	if release >= level.Newest { // There is no higher level to raise to.
+		u.follow("Upgrading", 1) // Finalizing changes nothing.
+		for _, n := range order {
+			u.swapBinary(n, before)
+		}
 		u.end()
 		return
 	}

@@ -53,6 +53,10 @@ func configureForRelease(t *testing.T, release int, proxy keyStoreProxy, cfg *co
 	if release >= 4 {
 		cfg.KMIPListen = freeport.Addr(t)
 	}
+	if release >= 6 {
+		cfg.Limits.MaxSecretValueBytes = 0
+		cfg.Limits.MaxPlaintextBytes = 128 << 10
+	}
 }
 
 // newWorld creates an account and everything in it. Every kind of record is written, most are changed, and some are
@@ -102,6 +106,9 @@ func (w *world) addLevels(release int, proxy keyStoreProxy) {
 	}
 	if release >= 5 {
 		w.level5()
+	}
+	if release >= 6 {
+		w.level6()
 	}
 }
 

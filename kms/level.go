@@ -9,8 +9,8 @@ const CodeLevelNotTaken Code = "level_not_taken" // the feature is unavailable u
 
 func init() { classByCode[CodeLevelNotTaken] = ClassState }
 
-// LevelAnswer describes the cluster's progress in an upgrade from one format level to the next. Releases and format
-// levels use the same numbers.
+// LevelAnswer describes the cluster's progress in an upgrade from one format level to the next. A level has the
+// number of the release that introduced it. Not every release introduces one.
 type LevelAnswer struct {
 	// the cluster's current format level; all features up to this level may be used
 	Taken uint32 `json:"taken"`

@@ -1,4 +1,4 @@
-// Package level records what each release adds to the data that a cluster stores and that its nodes exchange, and
+// Package level records what releases add to the data that a cluster stores and that its nodes exchange, and
 // whether an addition may be used yet.
 //
 // A node stops at a record of an unknown kind, and refuses a record or token with an unknown field. Nodes of two
@@ -113,13 +113,16 @@ type Node struct {
 // String says which release the node runs.
 func (n Node) String() string { return fmt.Sprintf("%s runs %s", n.Name, Release(n.Version, n.Level)) }
 
-// Release formats the name of a release from its version and the level that it supports. Releases and levels use the
-// same numbers.
+// Release formats the name of a release from its version and the level that it supports. A level has the number of the
+// release that introduced it, but only the version tells that release from later ones at the same level.
 func Release(version string, level uint32) string {
+	var minor uint32
+	_, _ = fmt.Sscanf(strings.TrimPrefix(version, "v"), "1.%d.", &minor) // A build may have any name for a version.
+	name := fmt.Sprint("release ", max(minor, level, fsm.FirstLevel))
 	if version == "" {
-		return fmt.Sprintf("release %d", max(level, fsm.FirstLevel))
+		return name
 	}
-	return fmt.Sprintf("release %d (%s)", max(level, fsm.FirstLevel), version)
+	return name + " (" + version + ")"
 }
 
 // Behind returns the nodes whose last known release does not support the level, sorted by name. It skips nodes that
@@ -149,5 +152,6 @@ func GoingBack(taken uint32) string {
 			lacks = append(lacks, f.Name)
 		}
 	}
-	return fmt.Sprintf("release %d and earlier are refused; they lack: %s", taken-1, strings.Join(lacks, ", "))
+	return fmt.Sprintf("every node can return to release %d; release %d and earlier are refused; they lack: %s",
+		taken, taken-1, strings.Join(lacks, ", "))
 }

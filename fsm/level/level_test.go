@@ -66,6 +66,16 @@ func TestAllow(t *testing.T) {
 	}
 }
 
+func TestReleaseIsNamedByItsVersion(t *testing.T) {
+	for version, want := range map[string]string{"1.7.0-dev": "release 7 (1.7.0-dev)",
+		"v1.12.3": "release 12 (v1.12.3)", "d7b159e36a06": "release 6 (d7b159e36a06)",
+		"1.0.0": "release 6 (1.0.0)", "": "release 6"} {
+		if got := Release(version, 6); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestAllowWrites(t *testing.T) {
 	txn := &fsm.Txn{Writes: []fsm.Write{{Kind: fsm.KindKey}}}
 	if err := AllowWrites(state{level: 1}, txn); err != nil {
@@ -116,8 +126,8 @@ func TestTable(t *testing.T) {
 // release claim the level, so they would be sent any addition to it, and could not read it.
 func TestReleasedLevelsAreClosed(t *testing.T) {
 	closed := map[uint32]string{2: "3cb171e1fc561c92", 3: "dccf983de00159bc", 4: "8e52c93ccb68f64e",
-		5: "2f0e14fe88bd2feb"}
-	for level := uint32(fsm.FirstLevel + 1); level <= released.Last; level++ {
+		5: "2f0e14fe88bd2feb", 6: "3a4974cb6467bc16"}
+	for level := uint32(fsm.FirstLevel + 1); level <= min(released.Last, Newest); level++ {
 		var features []string
 		for _, f := range Table {
 			if f.Level == level { // The name is left out, because only people read it.

@@ -31,7 +31,8 @@ type Schedule struct {
 	Steps     []Step
 }
 
-// ThisRelease is the number of the release that is being built. Release N knows the levels up to N.
+// ThisRelease stands for the code that is being built. Schedules upgrade from one level to the next, so they name a
+// release by its highest level. TestRollingUpgrade covers earlier releases that have the same level as this one.
 const ThisRelease = int(fsm.NewestLevel)
 
 // Step is one action in a schedule.

@@ -15,6 +15,7 @@ func TestTextsStay(t *testing.T) {
 	textsStay(t, "release3", "428e3508f95df08a137de00074912352813ad409bb8481fd28f91e450362a8b3")
 	textsStay(t, "release4", "120fd1efda79caaa8884dc926067bada4c2ea3f6619b33df6e5eeec9d1710f4d")
 	textsStay(t, "release5", "5f166b5d936d53bf5f167fd1ecdab9b39d0b7c44aa46d18bca2f8867e46708a9")
+	textsStay(t, "release6", "dbf8bf0206d970dc8dfca4da91d01a72dc9bfebec0f3d8462694fdc03cfdf4b9")
 }
 
 func textsStay(t *testing.T, release, digest string) {

@@ -18,9 +18,10 @@ func (a commands) operatorLevel() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "level", Short: "Show the upgrade status and the rollback deadline", Args: cobra.NoArgs,
 		Long: `Shows the state of an upgrade. The cluster's storage format level is a number that determines which
-features are enabled. A release's new features stay off until the cluster finalizes the upgrade by moving to that
-release's level. This happens automatically once every node has run the release for a day (the level_soak setting).
-Until then, any node can roll back to the previous release.
+features are enabled. If a release adds a level, its features stay off until the cluster finalizes the upgrade by
+moving to that level. This happens automatically once every node has run the release for a day (the level_soak
+setting). Until then, any node can roll back to the previous release. If a release adds no level, there is nothing to
+finalize, and you can always roll back.
 
 'lockstep operator level take' finalizes the upgrade now. 'lockstep operator level hold' keeps rollback
 possible.`,
