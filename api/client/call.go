@@ -45,6 +45,7 @@ type target struct {
 	aboutNode     bool // begin at the first address, even if that node was left behind
 	once          bool // try no node twice
 	hedged        bool // may run at several nodes at once
+	slow          bool // a read that takes long even on a healthy node
 }
 
 // anyNode reports whether it does not matter which node gets the call.
@@ -79,8 +80,9 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 	t := targetOf(rt, request)
 	t.bySite = rt.Operation != nil && !t.firstAddrOnly // The shares of an unseal must all reach the same node.
 	t.isChange = rt.Operation != nil && rt.Operation.Mutates
-	// A search of the audit log runs on all nodes, so a second one would only slow the first.
-	t.hedged = t.bySite && !t.isChange && rt.Operation != kms.OpLookupEvents && rt.Operation != kms.OpDestructionStatus
+	isRead := t.bySite && !t.isChange
+	t.slow = isRead && isSlowByNature(rt.Operation, request)
+	t.hedged = isRead && !t.slow
 	if t.isChange && o.idempotencyKey == "" {
 		o.idempotencyKey = newIdempotencyKey()
 	}
@@ -88,7 +90,7 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 	if err != nil {
 		return err
 	}
-	send.replayable = t.hedged && c.cfg.Attempts > 1
+	send.replayable = isRead && c.cfg.Attempts > 1
 	o.answer = answer
 	ask := func(ctx context.Context, n *node, o *options) error {
 		if o.wait == "all" && c.cfg.OnLongWait != nil {
@@ -448,7 +450,8 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 		}
 	}
 	if p.replayable {
-		q.Header["X-Idempotency-Key"] = nil // net/http looks for this header, and does not send an empty one.
+		// net/http looks for this header, and nodes ignore it. It is unique because a gateway may cache by it.
+		q.Header.Set("X-Idempotency-Key", newIdempotencyKey())
 	} else if o.idempotencyKey == "" && p.method != http.MethodGet {
 		q.GetBody = nil // Prevent net/http from resending the request by itself.
 	}

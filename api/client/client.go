@@ -14,8 +14,8 @@
 // If a read or a cryptographic operation has no response after 300 ms, or sooner under a short deadline, the client
 // also sends it to the next node and uses the first result. If all nodes are slow, about one call in ten does so. A
 // write moves on early only while it has no connection, or if its node also ignores a health check. Later calls avoid a
-// node that gave no response, until a health check in the background finds it serving. A search of the audit log waits
-// for its node until the deadline or [Config.Timeout].
+// node that gave no response, until a health check in the background finds it serving. A read that is slow by nature,
+// such as generating an RSA key pair, searching the audit log or reviewing access, moves on only as a write does.
 //
 // With [Config.Site], operations go to the nodes of that site while one of them serves, and otherwise to other sites.
 //

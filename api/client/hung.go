@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,21 @@ const (
 	hedgeCost = 10
 	maxDebt   = 6 * hedgeCost
 )
+
+// isSlowByNature reports whether a read can keep a healthy node busy for longer than hedgeDelay. A hedge would then
+// only multiply the work.
+func isSlowByNature(op *kms.Operation, request any) bool {
+	if r, ok := request.(*kms.GenerateDataKeyPairRequest); ok && r != nil {
+		return strings.HasPrefix(string(r.KeyPairSpec), "RSA_")
+	}
+	switch op {
+	case kms.OpLookupEvents, kms.OpDestructionStatus, kms.OpGetClusterStatus: // They run on all nodes.
+		return true
+	case kms.OpWhoCan, kms.OpWhoCanAccess, kms.OpListAccess, kms.OpDescribeAccess, kms.OpListLockedKeys:
+		return true // They evaluate the policies of a whole account.
+	}
+	return false
+}
 
 // routing is what calls have taught a client about its nodes.
 type routing struct {
@@ -128,8 +144,9 @@ func (c *Client) timeLeft(ctx context.Context) time.Duration {
 
 // hedge runs attempt, which asks n. While that is slow, it starts try for one of the others after another, as long
 // as mayMove. The first node for which try is true wins, which cancels the rest. Nothing outlives the call.
-func (c *Client) hedge(ctx context.Context, n *node, others []*node, mayMove func() bool, attempt func(context.Context),
-	try func(context.Context, *node) bool) (winner *node) {
+// The nodes that the winner has overtaken are avoided.
+func (c *Client) hedge(ctx context.Context, n *node, others []*node, cost int, mayMove func() bool,
+	attempt func(context.Context), try func(context.Context, *node) bool) (winner *node) {
 	r, began, limit := c.routing, time.Now(), c.timeLeft(ctx)
 	delay := max(time.Millisecond, min(hedgeDelay, limit/time.Duration(len(others)+2)))
 	if others[0] == n { // A second connection helps only if the address is a load balancer's.
@@ -139,7 +156,8 @@ func (c *Client) hedge(ctx context.Context, n *node, others []*node, mayMove fun
 	defer cancel()
 	var running sync.WaitGroup
 	var won sync.Once
-	var asked []*node
+	var winnerTook time.Duration
+	asked := []*node{n}
 	paid := false
 	running.Add(1)
 	timer := time.AfterFunc(delay, func() {
@@ -152,12 +170,16 @@ func (c *Client) hedge(ctx context.Context, n *node, others []*node, mayMove fun
 			}
 			// Once one call has found n hung, all that wait for it may follow.
 			free := r.isAvoided(n) && !r.isAvoided(next)
-			if paid = paid || !free && r.charge(hedgeCost, allowed); paid || free {
+			if !paid && !free {
+				paid = r.charge(cost, allowed)
+			}
+			if paid || free {
 				others = others[1:]
 				asked = append(asked, next)
 				running.Go(func() {
+					sent := time.Now()
 					if try(ctx, next) {
-						won.Do(func() { winner = next; cancel() })
+						won.Do(func() { winner = next; winnerTook = time.Since(sent); cancel() })
 					}
 				})
 			}
@@ -169,12 +191,22 @@ func (c *Client) hedge(ctx context.Context, n *node, others []*node, mayMove fun
 		running.Done()
 	}
 	running.Wait()
-	if paid && winner != nil {
-		r.charge(-hedgeCost, maxDebt)
+	if winner == nil {
+		return nil
 	}
-	for _, overtaken := range asked[:max(0, slices.Index(asked, winner))] {
-		r.avoid(overtaken, probeInterval)
+
+	// A winner that was slow too may have won by chance. The hedge then counts as vain, and the others are probed
+	// at once.
+	probeIn := probeInterval
+	if winnerTook > hedgeDelay {
+		probeIn = 0
+	} else if paid {
+		r.charge(-cost, maxDebt)
 	}
+	for _, overtaken := range asked[:max(1, slices.Index(asked, winner))] {
+		r.avoid(overtaken, probeIn)
+	}
+	c.sortAvoided(nil)
 	return winner
 }
 
@@ -184,7 +216,7 @@ func (c *Client) askHedged(ctx context.Context, t target, o *options, n *node, o
 	ask askFunc) (_ *node, err error) {
 	template, hedges := *o, make([]*options, len(c.nodes))
 	var sent atomic.Int32
-	winner := c.hedge(ctx, n, others, func() bool { return true },
+	winner := c.hedge(ctx, n, others, hedgeCost, func() bool { return true },
 		func(ctx context.Context) { err = c.askIfNewest(ctx, t, o, n, ask) },
 		func(ctx context.Context, m *node) bool {
 			own := new(template)
@@ -225,16 +257,20 @@ func isConclusive(err error) bool {
 
 // askConnected is askHedged for a request that must not run at two nodes at once. It leaves n only if another node has
 // reported its health, and either no connection to n is made yet, or n ignores a health check too. The second case is
-// an ordinary time-out, after which a write is repeated with its idempotency key.
+// an ordinary time-out, after which a slow read is repeated, and so is a write, with its idempotency key.
 func (c *Client) askConnected(ctx context.Context, t target, o *options, n *node, others []*node, failed []error,
 	ask askFunc) (_ *node, err error) {
 	var dialed, connected atomic.Bool // A custom transport may report neither.
 	trace := &httptrace.ClientTrace{GetConn: func(string) { dialed.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	unsent := func() bool { return dialed.Load() && !connected.Load() }
-	repeatable := func() bool { return t.isChange && !o.noTimeout && connected.Load() }
+	repeatable := func() bool { return (t.slow && !unsent()) || (t.isChange && !o.noTimeout && connected.Load()) }
+	cost := hedgeCost
+	if t.slow {
+		cost = 0 // Being slow is no sign of trouble, and a health check is little beside such a read.
+	}
 	patience := min(probeTimeout, c.timeLeft(ctx)/3)
-	winner := c.hedge(ctx, n, others, func() bool { return repeatable() || unsent() },
+	winner := c.hedge(ctx, n, others, cost, func() bool { return repeatable() || unsent() },
 		func(ctx context.Context) { err = c.askIfNewest(httptrace.WithClientTrace(ctx, trace), t, o, n, ask) },
 		func(ctx context.Context, m *node) bool {
 			if repeatable() {
@@ -272,9 +308,6 @@ func (c *Client) askAround(ctx context.Context, t target, o *options, n *node, o
 		at, err = c.askConnected(ctx, t, o, n, others, failed, ask)
 	default:
 		at, err = n, c.askIfNewest(ctx, t, o, n, ask)
-	}
-	if at != n {
-		c.routing.avoid(n, probeInterval)
 	}
 	gaveUp := err != nil && ctx.Err() != nil && !errors.As(err, new(*Error))
 	if isTimeout(err) || gaveUp && time.Since(began) >= hedgeDelay {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -58,6 +59,9 @@ func (h *hanging) RoundTrip(q *http.Request) (*http.Response, error) {
 		h.operations.Add(1)
 		h.keys.Store(name, strings.Join(q.Header[strings.ToLower(wire.HeaderIdempotencyKey)], ""))
 		takes, _ = fault.(time.Duration)
+		if j, ok := fault.(*jitter); ok {
+			takes = j.next()
+		}
 	}
 	if fault == "connect" || fault == "header" {
 		takes = time.Hour
@@ -233,6 +237,123 @@ func TestClosedKeptConnectionCostsAReadNoAttempt(t *testing.T) {
 		var m client.Meta
 		if _, err := c.Decrypt(t.Context(), &kms.DecryptRequest{}, client.WithMeta(&m)); err != nil || m.Attempts != 1 {
 			t.Error(m.Attempts, err)
+		}
+	}
+	if _, err := c.CreateKey(t.Context(), &kms.CreateKeyRequest{}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestSlowOperationMovesOnlyFromAHungNode(t *testing.T) {
+	calls := map[string]func(context.Context, *hanging) error{
+		"RSA key pair": func(ctx context.Context, h *hanging) error {
+			_, err := h.GenerateDataKeyPair(ctx, &kms.GenerateDataKeyPairRequest{KeyID: "k", KeyPairSpec: kms.RSA4096})
+			return err
+		},
+		"search": func(ctx context.Context, h *hanging) error {
+			_, err := h.LookupEvents(ctx, &kms.LookupEventsRequest{})
+			return err
+		},
+	}
+	for name, call := range calls {
+		withHanging(t, client.Config{}, func(t *testing.T, h *hanging) {
+			for _, node := range []string{"a", "b", "c"} {
+				h.faults.Store(node, 4*time.Second)
+			}
+			var callers sync.WaitGroup
+			for range 6 {
+				callers.Go(func() {
+					if err := call(t.Context(), h); err != nil {
+						t.Errorf("%s: %v", name, err)
+					}
+				})
+			}
+			callers.Wait()
+			if got := h.operations.Load(); got != 6 {
+				t.Errorf("%s: got %d requests for slow nodes, want 6", name, got)
+			}
+
+			h.faults.Clear()
+			h.faults.Store("a", "header")
+			began := time.Now()
+			if err := call(t.Context(), h); err != nil || time.Since(began) > 4*time.Second {
+				t.Errorf("%s: got %v after %v, want a result from another node within 4 s", name, err,
+					time.Since(began))
+			}
+		})
+	}
+}
+
+// jitter makes each operation take between 0.4 and 2.4 s, so that a hedge often wins although no node hangs.
+type jitter struct{ sent atomic.Int64 }
+
+func (j *jitter) next() time.Duration {
+	return time.Duration(400+j.sent.Add(1)*773%2000) * time.Millisecond
+}
+
+func TestOneCallInTenIsHedgedIfAllNodesAreSlow(t *testing.T) {
+	for _, concurrency := range []int{1, 6, 50} {
+		withHanging(t, client.Config{}, func(t *testing.T, h *hanging) {
+			slow := new(jitter)
+			for _, node := range []string{"a", "b", "c"} {
+				h.faults.Store(node, slow)
+			}
+
+			var hedged atomic.Int32
+			var callers sync.WaitGroup
+			for range concurrency {
+				callers.Go(func() {
+					for range 300 / concurrency {
+						var m client.Meta
+						h.Decrypt(t.Context(), &kms.DecryptRequest{}, client.WithMeta(&m))
+						hedged.Add(int32(min(m.Attempts-1, 1)))
+					}
+				})
+			}
+			callers.Wait()
+			if got := hedged.Load(); got > 36 {
+				t.Errorf("%d callers: got %d hedged calls of 300, want about 30", concurrency, got)
+			}
+		})
+	}
+}
+
+// roundTripper wraps a transport, as request signers and loggers do.
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(q *http.Request) (*http.Response, error) { return f(q) }
+
+func TestWrappingTransportSeesWhatIsSent(t *testing.T) {
+	var signed atomic.Pointer[http.Header]
+	var keys sync.Map
+	n := newNode(t, func(n int, w http.ResponseWriter, q *http.Request) {
+		for name, values := range *signed.Load() {
+			if got := q.Header.Values(name); len(got) == 0 || !slices.Equal(got, values) {
+				t.Errorf("header %s: the node got %q, and the transport saw %q", name, got, values)
+			}
+		}
+		if n == 2 {
+			hangUp(n, w, q)
+		}
+		ok(n, w, q)
+	})
+	inner := new(http.Transport)
+	defer inner.CloseIdleConnections()
+	signer := roundTripper(func(q *http.Request) (*http.Response, error) {
+		q = q.Clone(q.Context())
+		signed.Store(&q.Header)
+		key := q.Header.Get("X-Idempotency-Key")
+		if _, repeated := keys.LoadOrStore(key, true); repeated && key != "" {
+			t.Errorf("got the key %q twice, want a new one so that no gateway replays a response", key)
+		}
+		return inner.RoundTrip(q)
+	})
+
+	c := connect(t, client.Config{Addrs: []string{n.URL}, HTTP: &http.Client{Transport: signer}})
+	for range 2 { // The second call finds its kept connection closed.
+		var m client.Meta
+		if _, err := c.Decrypt(t.Context(), &kms.DecryptRequest{}, client.WithMeta(&m)); err != nil || m.Attempts != 1 {
+			t.Errorf("got %v after %d attempts, want success at the first", err, m.Attempts)
 		}
 	}
 	if _, err := c.CreateKey(t.Context(), &kms.CreateKeyRequest{}); err != nil {
