@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -85,5 +86,33 @@ func fillNode(t *testing.T, lean bool) {
 	check(t, err)
 	if lines := strings.Count(string(log), "the connection limit is reached"); lines == 0 || lines > 5 {
 		t.Errorf("the log has %d lines about the limit", lines)
+	}
+}
+
+func TestStalledRequestsLowerTheAutomaticLimit(t *testing.T) {
+	t.Parallel()
+	const roomy = 1843 // half of 400 MiB less 256 MiB, at 40 KiB each
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Processes: true,
+		Env:    []string{"GOMEMLIMIT=400MiB"},
+		Config: func(_ int, cfg *config.Node) { cfg.VaultListen = freeport.Addr(t) }})
+	n := c.Nodes[0]
+	awaitLimit := func(want int64) {
+		c.Eventually(30*time.Second, fmt.Sprint("a limit of ", want), func(ctx context.Context) error {
+			s, err := c.Client().GetClusterStatus(ctx)
+			if err != nil || s.Nodes[0].Connections.Limit != want {
+				return notYet("got %+v, %v", s, err)
+			}
+			return nil
+		})
+	}
+	awaitLimit(roomy)
+
+	for _, addr := range []string{n.Config.APIListen, n.Config.VaultListen} {
+		conn, err := tls.Dial("tcp", addr, c.ClientTLS())
+		check(t, err)
+		fmt.Fprintf(conn, "POST /v1/transit/encrypt/k HTTP/1.1\r\nHost: a\r\nContent-Length: 64000\r\n\r\n%62000s", "")
+		awaitLimit(roomy - 2)
+		check(t, conn.Close())
+		awaitLimit(roomy)
 	}
 }

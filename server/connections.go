@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/server/memory"
 )
@@ -11,8 +12,8 @@ const (
 	reservedFiles = 1024
 	// minReservedFiles is kept even from a configured limit, because a node without files cannot write its logs.
 	minReservedFiles = 128
-	// memoryPerConnection covers the buffers and the goroutine of a TLS connection.
-	memoryPerConnection = 64 << 10
+	// nodeMemory is set aside for the node itself before connections are counted at their lowest cost.
+	nodeMemory = 256 << 20
 )
 
 // connectionLimit returns the function that gives the limit of client connections. The automatic limit follows the
@@ -32,7 +33,21 @@ func (s *Server) connectionLimit(configured int) func() int {
 
 func filesForClients(files, reserve int) int { return files - min(reserve, files/2) }
 
+// connectionFloor returns the function that says how far large requests can lower the limit, or nil if they cannot.
+func connectionFloor(configured int) func() int {
+	if configured != 0 {
+		return nil
+	}
+	files := platform.OpenFileLimit()
+	return func() int { return connectionsIn(files, memory.Available(), connlimit.MaxCost) }
+}
+
 func automaticConnections(files int, memory int64) int {
-	byMemory := min(memory/4/memoryPerConnection, door.DefaultMaxConnections)
-	return min(filesForClients(files, reservedFiles), int(byMemory))
+	return max(connectionsIn(files, memory-nodeMemory, connlimit.MinCost),
+		connectionsIn(files, memory, connlimit.MaxCost))
+}
+
+// connectionsIn returns how many connections of the given cost fit into the open files, and half of the memory.
+func connectionsIn(files int, memory, cost int64) int {
+	return min(filesForClients(files, reservedFiles), int(min(memory/2/cost, door.DefaultMaxConnections)))
 }

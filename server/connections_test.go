@@ -12,7 +12,8 @@ func TestAutomaticConnections(t *testing.T) {
 		files  int
 		memory int64
 		want   int
-	}{{1024, 1 << 40, 512}, {20000, 1 << 40, 18976}, {1 << 20, 1 << 40, 65536}, {65536, 256 << 20, 1024}} {
+	}{{1024, 1 << 40, 512}, {20000, 1 << 40, 18976}, {1 << 20, 1 << 40, 65536}, {65536, 256 << 20, 1024},
+		{65536, (1 << 30) / 100 * 90, 8519}} { // The runtime gets 90% of the chart's 1 GiB.
 		if got := automaticConnections(c.files, c.memory); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}

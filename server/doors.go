@@ -33,6 +33,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
 		Source:         sourceResolver(cfg.TrustedProxies),
 		MaxConnections: s.connectionLimit(cfg.Limits.MaxConnections),
+		MinConnections: connectionFloor(cfg.Limits.MaxConnections),
 		MissesSite:     s.node.cluster.MissesSite,
 		Concurrency:    cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused,
 		SpareMemory: s.node.memory.Spare, QueueTime: queueTime})
@@ -61,6 +62,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 	if err := s.openMetricsListener(cfg, scrapes); err != nil {
 		return err
 	}
+	s.api = d.Metered(s.api)
 	if files := s.node.files.api.Load(); files != nil {
 		s.node.useAPICertificate(files)
 		s.api = renewableListener{s.api, &s.node.apiTLS}

@@ -180,7 +180,7 @@ func (s *Server) openMetricsListener(cfg config.Node, scrapes http.Handler) erro
 	if err != nil {
 		return fmt.Errorf("metrics_listen: %w", err)
 	}
-	s.metricsListener = l
+	s.metricsListener = s.node.doors.Metered(l)
 	s.closeOnShutdown("metrics listener", func() error { return ignoreClosed(l.Close()) })
 	rt := wire.SystemRoute(wire.Metrics)
 	mux := http.NewServeMux()

@@ -58,6 +58,8 @@ type Config struct {
 	// MaxConnections returns the limit of client connections on all ports together. It is called for every new
 	// connection. The default is DefaultMaxConnections.
 	MaxConnections func() int
+	// MinConnections, if set, returns how far large requests on Metered listeners can lower that limit.
+	MinConnections func() int
 	// MissesSite, if set, reports whether another site may have taken over; see wire.HeaderIfNewest.
 	MissesSite func() bool
 }
@@ -122,6 +124,9 @@ func New(c Config) *Door {
 		c.MaxConnections = func() int { return DefaultMaxConnections }
 	}
 	d.conns = connlimit.NewPool(c.MaxConnections, d.logFull)
+	if c.MinConnections != nil {
+		d.conns.Floor = c.MinConnections
+	}
 	return d
 }
 

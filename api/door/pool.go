@@ -16,6 +16,9 @@ const DefaultMaxConnections = 65536
 // Connections returns the figures of the client connections on all ports.
 func (d *Door) Connections() connlimit.Stats { return d.conns.Stats() }
 
+// Metered makes the connections of l count by the size of their requests. TLS goes on top of the result.
+func (d *Door) Metered(l net.Listener) net.Listener { return d.conns.Metered(l) }
+
 // Paced makes the handshakes of conf yield to the node's other work, and returns conf. Its connections must be served
 // by Server or Serve.
 func (d *Door) Paced(conf *tls.Config) *tls.Config {

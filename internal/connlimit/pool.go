@@ -29,6 +29,9 @@ type Stats struct {
 // its reasons. A Pool is safe for concurrent use. Its methods take a connection or any wrapper with a NetConn method,
 // and ignore one that was evicted.
 type Pool struct {
+	// Floor returns how far large requests can lower the limit; see Metered. By default they cannot. Set it before use.
+	Floor func() int
+
 	limit      func() int
 	onFull     func(closed net.Addr)
 	handshakes chan struct{} // has an element for each turn; see AwaitHandshake
@@ -41,11 +44,13 @@ type Pool struct {
 	rechecked             time.Time
 	burstBegan, burstSeen time.Time
 	evicted, refused      uint64
+	excess                int // the sum of entry.excess
 }
 
-// NewPool returns an empty Pool. It calls limit for each new connection, and onFull for each that Add closes.
+// NewPool returns an empty Pool. It calls limit for each new connection, and onFull for each that it closes.
 func NewPool(limit func() int, onFull func(closed net.Addr)) *Pool {
-	return &Pool{limit: limit, onFull: onFull, open: map[net.Conn]*entry{}, pinned: map[*entry]func() bool{},
+	return &Pool{limit: limit, Floor: limit, onFull: onFull,
+		open: map[net.Conn]*entry{}, pinned: map[*entry]func() bool{},
 		handshakes: make(chan struct{}, handshakesPerCore*runtime.GOMAXPROCS(0)),
 		queues:     queues{bySource: map[netip.Prefix]*[states]queue{}}}
 }
@@ -62,7 +67,9 @@ func socket(conn net.Conn) net.Conn {
 }
 
 // capacity leaves room beside the pinned connections, even if the limit was lowered. The caller holds mu.
-func (p *Pool) capacity() int { return max(p.limit(), 2*len(p.pinned), 1) }
+func (p *Pool) capacity() int {
+	return max(p.limit()-p.excess/MinCost, p.Floor(), 2*len(p.pinned), 1)
+}
 
 // Add counts a new connection, and evicts another if the Pool is full. If none may be evicted, Add closes the new
 // connection and returns false. It may block for up to a second.
@@ -78,11 +85,29 @@ func (p *Pool) Add(conn net.Conn) bool {
 	if !added {
 		evicted = append(evicted, e)
 	}
+	p.closeAll(evicted)
+	return added
+}
+
+func (p *Pool) closeAll(evicted []*entry) {
 	for _, e := range evicted {
 		e.conn.Close()
 		p.onFull(e.conn.RemoteAddr())
 	}
-	return added
+}
+
+// makeRoom removes connections until a source can add n more, and reports whether it got there. The caller holds mu.
+func (p *Pool) makeRoom(n int, from netip.Prefix) (evicted []*entry, ok bool) {
+	for len(p.open)+n > p.capacity() {
+		victim := p.queues.victim(from)
+		if victim == nil {
+			return evicted, false
+		}
+		p.remove(victim)
+		p.evicted++
+		evicted = append(evicted, victim)
+	}
+	return evicted, true
 }
 
 // shouldWait reports whether making room now would fail a request, during the first second of a burst. Waiting delays
@@ -109,16 +134,12 @@ func (p *Pool) shouldWait(from netip.Prefix) bool {
 func (p *Pool) add(e *entry) (evicted []*entry, added bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for capacity := p.capacity(); len(p.open) >= capacity; {
-		victim := p.queues.victim(e.from)
-		if victim == nil {
-			p.refused++
-			return evicted, false
-		}
-		p.remove(victim)
-		p.evicted++
-		evicted = append(evicted, victim)
+	evicted, ok := p.makeRoom(1, e.from)
+	if !ok {
+		p.refused++
+		return evicted, false
 	}
+
 	p.open[e.conn] = e
 	p.move(e, arriving)
 	return evicted, true
@@ -142,6 +163,7 @@ func (p *Pool) remove(e *entry) {
 	p.move(e, unlisted)
 	delete(p.pinned, e)
 	delete(p.open, e.conn)
+	p.excess -= e.excess
 	close(e.removed)
 }
 
@@ -174,7 +196,12 @@ func (p *Pool) Receiving(conn net.Conn) { p.set(conn, busy, arriving) }
 func (p *Pool) Serving(conn net.Conn) { p.set(conn, busy, busy) }
 
 // Idle notes that the response has been sent.
-func (p *Pool) Idle(conn net.Conn) { p.set(conn, idle, anonymous) }
+func (p *Pool) Idle(conn net.Conn) {
+	if m, ok := socket(conn).(*meteredConn); ok {
+		m.received.Store(0)
+	}
+	p.set(conn, idle, anonymous)
+}
 
 // Authenticated notes that the current request has valid credentials.
 func (p *Pool) Authenticated(conn net.Conn) {

@@ -167,3 +167,42 @@ func keepsCount(t *testing.T) {
 		t.Errorf("an empty pool holds %+v", p)
 	}
 }
+
+// sender is a listener, and each of its connections, that has endless bytes to read.
+type sender struct {
+	net.Listener
+	fakeConn
+}
+
+func (s *sender) Accept() (net.Conn, error)  { return &sender{}, nil }
+func (s *sender) Read(b []byte) (int, error) { return len(b), nil }
+func (s *sender) Close() error               { return nil }
+
+func TestLargeRequestsLowerTheLimit(t *testing.T) {
+	for size, want := range map[int]int{smallRequest: 100, 20 << 10: 63, largeRequest: 40, 1 << 20: 40} {
+		p := NewPool(func() int { return 100 }, func(net.Addr) {})
+		p.Floor = func() int { return 40 }
+		var all []net.Conn
+		for range 100 {
+			conn, _ := p.Metered(&sender{}).Accept()
+			p.Add(conn)
+			p.Idle(conn)
+			all = append(all, conn)
+		}
+
+		for _, conn := range slices.Concat(all, all) { // A second request of the same size costs no more.
+			conn.Read(make([]byte, size))
+			p.Idle(conn)
+		}
+		if got := p.Stats(); got.Open < want || got.Open > want+5 {
+			t.Errorf("requests of %d bytes: got %+v, want about %d open", size, got, want)
+		}
+
+		for _, conn := range all {
+			p.Remove(conn)
+		}
+		if got := p.Stats().Limit; got != 100 {
+			t.Errorf("requests of %d bytes: got the limit %d for an empty pool, want 100", size, got)
+		}
+	}
+}

@@ -25,6 +25,7 @@ type entry struct {
 	conn          net.Conn
 	from          netip.Prefix
 	authenticated bool
+	excess        int           // its memory beyond MinCost
 	removed       chan struct{} // closed when the entry leaves the Pool
 
 	state          state

@@ -1,0 +1,72 @@
+package connlimit
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"sync/atomic"
+)
+
+// The memory of a TLS connection. A large request makes its buffers grow, most of all if the client stalls in it, and
+// they do not all shrink again.
+const (
+	MinCost = 40 << 10
+	MaxCost = 128 << 10
+
+	smallRequest = 4 << 10  // Up to this many bytes, a request fits into MinCost.
+	largeRequest = 64 << 10 // Beyond this many bytes, the doors limit the number of requests.
+)
+
+// Metered returns a listener whose connections count toward the limit by the largest request that they have sent or
+// begun. It belongs below TLS, so that it sees handshakes too.
+func (p *Pool) Metered(l net.Listener) net.Listener { return meteredListener{l, p} }
+
+type meteredListener struct {
+	net.Listener
+	pool *Pool
+}
+
+// Accept implements net.Listener.
+func (l meteredListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &meteredConn{Conn: conn, pool: l.pool}, nil
+}
+
+type meteredConn struct {
+	net.Conn
+	pool     *Pool
+	received atomic.Int64 // bytes since the last response
+	largest  atomic.Int64 // the most that received has been, up to largeRequest
+}
+
+// Read implements net.Conn.
+func (c *meteredConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if size := min(c.received.Add(int64(n)), largeRequest); size > max(c.largest.Load(), smallRequest) {
+		c.largest.Store(size)
+		c.pool.charge(c, int((size-smallRequest)*(MaxCost-MinCost)/(largeRequest-smallRequest)))
+	}
+	return n, err
+}
+
+// CloseWrite lets net/http deliver an error to a client that is still sending.
+func (c *meteredConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+// charge sets how much a connection costs beyond MinCost, and evicts the connections for which that leaves no room.
+func (p *Pool) charge(conn net.Conn, excess int) {
+	var evicted []*entry
+	p.update(conn, func(e *entry) {
+		p.excess += excess - e.excess
+		e.excess = excess
+		evicted, _ = p.makeRoom(0, netip.Prefix{}) // on behalf of no source, so that busy ones can go too
+	})
+	p.closeAll(evicted)
+}
