@@ -162,6 +162,9 @@ var Advice = map[string]string{
 		"one: " + saveManually,
 	"backup_trouble": "check the node's log, and repair or mount the destination (backup.to). Meanwhile: " +
 		saveManually,
+	"backup_retention": "allow the node to delete files in backup.to (in a bucket: s3:DeleteObject and " +
+		"s3:DeleteObjectVersion). The reminder then ends with the next scheduled backup. To keep all backups " +
+		"instead, set backup.retain to 0s on every node",
 
 	"backup_held": "unless this is a rehearsal, review the keys that are pending deletion, then run " +
 		"'lockstep operator snapshot release'. Add --hold-deletions if you still have nodes or backups to merge",

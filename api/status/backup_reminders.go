@@ -18,7 +18,8 @@ const saveManually = "'lockstep operator snapshot save lockstep.backup'"
 const awaitSchedule = "backups from before a failover or restore do not count. If no new one appears within a " +
 	"minute, check backup.schedule and backup.to on every node, and take one: " + saveManually
 
-var backupReminders = []string{BackupAhead, "backup_none", "backup_gone", "backup_shares", "backup_trouble"}
+var backupReminders = []string{BackupAhead, "backup_none", "backup_gone", "backup_shares", "backup_trouble",
+	"backup_retention"}
 
 // remindOfBackups compares the backups with the cluster, given the health of its current nodes.
 func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
@@ -44,6 +45,9 @@ func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
 			r.Warn("backup_trouble", "%s: backups cannot be checked or updated: %s", h.Name, b.Trouble)
 		case b.Gone:
 			r.Warn("backup_gone", "%s: the last backup is missing or damaged", h.Name)
+		}
+		if h.Backup != nil && h.Backup.DeletionDenied {
+			r.Warn("backup_retention", "%s may not delete expired backups", h.Name)
 		}
 	}
 	explained := slices.ContainsFunc(r.Findings, func(f kms.Finding) bool {

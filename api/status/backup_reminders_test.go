@@ -34,6 +34,8 @@ func TestBackupReminders(t *testing.T) {
 		"backup_trouble": {Gone: true, Trouble: "the backup destination does not exist"},
 		"backup_shares":  {Made: made, OldShares: true},
 
+		"set backup.retain to 0s": {Made: made, DeletionDenied: true},
+
 		"'lockstep operator snapshot merge /srv/x.backup'": {Made: made, Ahead: "x.backup", Destination: "/srv"},
 	} {
 		got := judgeBackupsOf(servingWith(b)).Findings

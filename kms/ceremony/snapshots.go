@@ -125,4 +125,6 @@ type BackupAnswer struct {
 	OldShares bool `json:"old_shares,omitzero"`
 	// Trouble says why the stored backups could not be checked, or why a backup outside the schedule failed.
 	Trouble string `json:"trouble,omitempty"`
+	// DeletionDenied is true if the node has lacked the permission to delete an expired backup for a day.
+	DeletionDenied bool `json:"deletion_denied,omitzero"`
 }

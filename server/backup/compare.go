@@ -28,28 +28,31 @@ type stored struct {
 	lost     bool              // it has changes that the cluster has lost, whether or not they were merged since
 }
 
-// readManifests returns the cluster's backups since its last restore, newest first. Files never change, so only the
-// newest is read again.
+// readManifests returns the cluster's backups since its last restore, newest first. Files never change, so it reads
+// again only the newest, and the archived ones that operators were asked to restore.
 func (s *Schedule) readManifests(ctx context.Context, own archive.Name, files []store.File) (all []stored) {
 	restore, _ := s.Keeper.FSM.View().Restored()
 	known, began := s.manifests, time.Now()
-	s.manifests = map[store.File]*archive.Manifest{}
+	s.manifests = map[store.File]stored{}
 	for _, f := range slices.Backward(files) {
 		n, ok := archive.ParseName(f.Name)
 		if !ok || n.Cluster != own.Cluster || n.Epoch < restore.Epoch {
 			continue
 		}
-		b := stored{Name: n, size: f.Size, manifest: known[f]}
-		if n == s.newest.Name || b.manifest == nil && time.Since(began) < manifestTime {
-			b.manifest, b.err = ReadManifest(ctx, s.Store, n.String())
-		} else if b.manifest == nil {
-			b.err = errNotReadYet
+		b, seen := known[f]
+		if !seen {
+			b = stored{Name: n, size: f.Size, err: errNotReadYet}
 		}
-		if m, seen := known[f]; isDamaged(b.err) && (!seen || m != nil) {
+		wasDamaged := isDamaged(b.err)
+		settled := b.manifest != nil || (b.isArchived() && !s.awaited[n])
+		if n == s.newest.Name || (!settled && time.Since(began) < manifestTime) {
+			b.manifest, b.err = ReadManifest(ctx, s.Store, n.String())
+		}
+		if isDamaged(b.err) && !wasDamaged {
 			s.Logger.ErrorContext(ctx, "a backup is damaged", "file", f.Name, "error", b.err)
 		}
 		if !errors.Is(b.err, fs.ErrNotExist) {
-			s.manifests[f] = b.manifest
+			s.manifests[f] = b
 			all = append(all, b)
 		}
 	}
@@ -76,6 +79,9 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 	s.protected, s.undecided = map[archive.Name]bool{}, false
 	for i, b := range all {
 		m := b.manifest
+		if b.isArchived() {
+			continue
+		}
 		if m == nil {
 			s.protected[b.Name] = !isDamaged(b.err)
 			if b.Epoch >= v.Epoch() && !isDamaged(b.err) {
@@ -110,6 +116,12 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 	}
 	s.marks, unsure = s.Keeper.mark(add)
 	s.marks = s.marks.with(sharedOnly)
+
+	inDoubt := len(ahead) > 0 || s.undecided || incomplete != nil || unsure != nil
+	if err := s.protectArchived(all, pauses, inDoubt); err != nil {
+		incomplete = err
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ahead = ahead

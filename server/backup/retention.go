@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +14,9 @@ import (
 
 // gapGracePeriod is how long old backups are kept after an interruption of the scheduled backups has ended.
 const gapGracePeriod = 24 * time.Hour
+
+// denialGracePeriod is how long the deletion of an expired backup may be denied before operators are reminded of it.
+const denialGracePeriod = 24 * time.Hour
 
 // inventory lists this cluster's scheduled backups in a store. An epoch is the time from one restore or recovery of the
 // cluster to the next.
@@ -97,6 +101,24 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 	defer s.mu.Unlock()
 	s.listed, s.oldest, s.oldestBeforeRestore = st.hiddenErr == nil, oldest, kept
 	s.versionsUnseen = errors.Is(st.hiddenErr, store.ErrVersionsUnseen)
+	maps.DeleteFunc(s.denied, func(n archive.Name, _ time.Time) bool {
+		return !slices.Contains(st.current, n) && !slices.Contains(st.hidden, n)
+	})
+}
+
+// noteDeletion records whether the deletion of a backup lacked a permission. A lock is deliberate, and does not count.
+func (s *Schedule) noteDeletion(n archive.Name, at time.Time, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !errors.Is(err, fs.ErrPermission) {
+		delete(s.denied, n)
+		return
+	}
+
+	if s.denied == nil {
+		s.denied = map[archive.Name]time.Time{}
+	}
+	s.denied[n] = earlier(s.denied[n], at)
 }
 
 // expired reports whether backup n is older than Retain. own.Made is the current time. Clock jumps and time during
@@ -163,7 +185,9 @@ func (s *Schedule) removeExpired(ctx context.Context, made archive.Name, st *inv
 		}
 	}
 	for _, n := range slices.DeleteFunc(all, func(n archive.Name) bool { return s.protected[n] }) {
-		switch err := s.Store.Purge(ctx, n.String()); {
+		err := s.Store.Purge(ctx, n.String())
+		s.noteDeletion(n, made.Made, err)
+		switch {
 		case err == nil:
 			s.OnEvent(EventRemoved, n.String())
 			s.Logger.InfoContext(ctx, "an old backup was removed", "file", n.String())

@@ -66,9 +66,10 @@ type Schedule struct {
 	nextLook       time.Time    // when to list the store again
 	listedFor      situation    // as of the last listing
 	replaced       time.Time    // start of the last period in which a missing backup was replaced
-	manifests      map[store.File]*archive.Manifest
+	manifests      map[store.File]stored
 	marks          marks
 	protected      map[archive.Name]bool // backups that retention must skip
+	awaited        map[archive.Name]bool // archived backups that must be read before they can expire
 	undecided      bool                  // whether a backup is beyond this node's state, which may only be lagging
 	// misdated holds the backups that were found with a date in the future. Each maps to a lower bound on its real
 	// creation time.
@@ -89,6 +90,8 @@ type Schedule struct {
 	oldestBeforeRestore time.Time // creation time of this cluster's oldest backup from before a restore
 	foreignBackups      int       // number of backups in the store, counted while this node has no cluster
 	versionsUnseen      bool      // whether the store has object versions that this node cannot list
+	// denied holds the expired backups that this node may not delete, each with the time of the first denial.
+	denied map[archive.Name]time.Time
 }
 
 // situation holds everything whose change calls for a look at the store.
@@ -135,6 +138,9 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 		Gone: s.isGone(), OldShares: hasOldShares(v, s.newest.manifest), Trouble: cmp.Or(s.unchecked, s.extraFailure)}
 	if !s.lookingSince.IsZero() && time.Since(s.lookingSince) > relistInterval {
 		a.Trouble = publicFailureReason(context.DeadlineExceeded)
+	}
+	for _, since := range s.denied {
+		a.DeletionDenied = a.DeletionDenied || time.Since(since) >= denialGracePeriod
 	}
 	if len(s.ahead) > 0 {
 		known, _ := marksIn(v) // The reminder ends with the merge, not with the next look.
@@ -511,6 +517,8 @@ func publicFailureReason(err error) string {
 		return "the bucket is in another region; the node's log has the value for AWS_REGION"
 	case errors.Is(err, errNotReadYet):
 		return errNotReadYet.Error()
+	case errors.Is(err, errArchivedAhead):
+		return errArchivedAhead.Error()
 	case isDamaged(err):
 		return "the backup could not be read back"
 	}

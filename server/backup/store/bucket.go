@@ -114,6 +114,9 @@ func (b *Bucket) wrapError(name string, err error) error {
 			r.kind = errors.Join(r.kind, ErrRegion)
 		}
 	}
+	if said != nil && denials[said.ErrorCode()] != nil {
+		r.kind = denials[said.ErrorCode()]
+	}
 	return r
 }
 

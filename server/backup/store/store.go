@@ -21,7 +21,7 @@ type Store interface {
 	// Remove removes a file from the listing. A versioned bucket keeps the file's versions.
 	Remove(ctx context.Context, name string) error
 	// Purge removes a file with all its versions, even if List does not show the file. If any version remains, the
-	// error wraps ErrVersionRemains.
+	// error wraps ErrVersionRemains. It never wraps fs.ErrPermission for a file that is locked.
 	Purge(ctx context.Context, name string) error
 	// Hidden returns the names of the files that are missing from List but still have a version in the store.
 	Hidden(ctx context.Context) ([]string, error)

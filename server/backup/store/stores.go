@@ -47,6 +47,18 @@ var remedies = map[string]string{
 		"are renewed automatically",
 }
 
+// ErrArchived means that a file is in a storage class from which it must be restored before it can be read.
+var ErrArchived = errors.New("the file is in an archive storage class")
+
+var errLocked = errors.New("the file is locked")
+
+// denials gives the meaning of the error codes that have the status 403 although no permission is missing.
+var denials = map[string]error{
+	"InvalidObjectState":    ErrArchived,
+	"RetentionPolicyNotMet": errLocked, // Google Cloud Storage
+	"ObjectUnderActiveHold": errLocked, // Google Cloud Storage
+}
+
 // ErrRegion means that the bucket is not in the configured region.
 var ErrRegion = errors.New("the bucket is in another region")
 

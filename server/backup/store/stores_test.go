@@ -187,6 +187,27 @@ func (v *versioned) serve(w http.ResponseWriter, q *http.Request) bool {
 	return true
 }
 
+func TestOnlyANamedPermissionIsMissingForAVersion(t *testing.T) {
+	for message, want := range map[string]bool{"Access Denied": false,
+		"Access Denied because object protected by object lock.":          false,
+		"User: node is not authorized to perform: s3:DeleteObjectVersion": true} {
+		s, v := s3test.Start(t), &versioned{ids: []string{"data"}}
+		s.Intercept(func(w http.ResponseWriter, q *http.Request) bool {
+			if !q.URL.Query().Has("versionId") {
+				return v.serve(w, q)
+			}
+			http.Error(w, "<Error><Code>AccessDenied</Code><Message>"+message+"</Message></Error>",
+				http.StatusForbidden)
+			return true
+		})
+
+		err := bucket(t, s).Purge(t.Context(), "a")
+		if !errors.Is(err, ErrVersionRemains) || errors.Is(err, fs.ErrPermission) != want {
+			t.Errorf("got %v, want a remaining version, and a missing permission: %v", err, want)
+		}
+	}
+}
+
 func TestPurgeInAVersionedBucket(t *testing.T) {
 	for name, tt := range map[string]struct {
 		store         *versioned

@@ -114,7 +114,11 @@ func (b *Bucket) Purge(ctx context.Context, name string) error {
 			}
 			in := &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name), VersionId: &v.id}
 			_, err := call(ctx, b, name, b.client.DeleteObject, in)
-			if err != nil && !markers && !errors.Is(err, fs.ErrNotExist) {
+			switch {
+			case err == nil, markers, errors.Is(err, fs.ErrNotExist):
+			case strings.Contains(err.Error(), "s3:DeleteObjectVersion"):
+				return fmt.Errorf("%w: %w", ErrVersionRemains, err)
+			default: // Object Lock has the same error code as a missing permission.
 				return fmt.Errorf("%w: %s", ErrVersionRemains, err.Error())
 			}
 		}
