@@ -13,12 +13,11 @@ x-node: &node
   cap_drop: [ALL]
   read_only: true
   security_opt: ["no-new-privileges:true"]
+  env_file: [deploy/compose.env] # If you add a file of your own, list it after this one.
 
 x-environment: &environment
   LOCKSTEP_DATA_DIR: /var/lib/lockstep/data
   LOCKSTEP_AUDIT_FILE: /var/log/lockstep/audit.jsonl
-  LOCKSTEP_BACKUP_SCHEDULE: 24h
-  LOCKSTEP_BACKUP_TO: /var/backups/lockstep
   LOCKSTEP_API_LISTEN: ":8200"
   LOCKSTEP_PEER_LISTEN: ":8300"
   LOCKSTEP_VAULT_LISTEN: ":8400"
