@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +34,7 @@ func TestHelpFits(t *testing.T) {
 			}
 		}
 		for word := range strings.FieldsSeq(cmd.Long + " " + cmd.Example + " " + cmd.Flags().FlagUsages()) {
+			word = strings.TrimSuffix(word, "[=true|false]")
 			if !strings.Contains(out.String(), word) && word != "(default" && word != "[])" {
 				t.Errorf("%s: the help lacks %q", cmd.CommandPath(), word)
 			}
@@ -41,6 +44,25 @@ func TestHelpFits(t *testing.T) {
 		}
 	}
 	visit(root)
+}
+
+// TestHelpStays keeps the whole help of a few commands, because a library words the flags.
+func TestHelpStays(t *testing.T) {
+	for _, command := range []string{"", "encrypt", "key schedule-deletion", "operator snapshot restore", "dev"} {
+		words := strings.Fields(command)
+		_, got, _ := lockstep(t, nil, "", append(words, "--help")...)
+		file := filepath.Join("testdata", "help", strings.Join(append([]string{"lockstep"}, words...), "-")+".txt")
+		if os.Getenv("LOCKSTEP_UPDATE_DOCS") != "" {
+			if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		if want, err := os.ReadFile(file); err != nil || got != string(want) {
+			t.Errorf("got:\n%s\nwant %s (%v). To accept the change, run:\n"+
+				"  LOCKSTEP_UPDATE_DOCS=1 go test -run TestHelpStays ./cmd/lockstep", got, file, err)
+		}
+	}
 }
 
 func TestEveryCommandHasASection(t *testing.T) {

@@ -170,6 +170,7 @@ func (h *help) flags(title string, flags *pflag.FlagSet) {
 		one.AddFlag(f)
 		indent, line := splitIndent(one.FlagUsages())
 		name, text, _ := strings.Cut(line, "   ")
+		name = strings.TrimSuffix(name, "[=true|false]") // A switch needs no value.
 		text = strings.TrimSuffix(strings.Join(strings.Fields(text), " "), " (default [])")
 		items = append(items, [2]string{indent[2:] + name, text})
 	})
