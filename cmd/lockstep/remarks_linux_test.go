@@ -59,6 +59,22 @@ func TestDeleteMaterialNamesSecrets(t *testing.T) {
 	}
 }
 
+func TestKMIPRevokeCautionsAScript(t *testing.T) {
+	n := &node{answers: map[*kms.Operation]any{
+		kms.OpRevokeKMIPClient: &kms.KMIPClientEntry{Name: "shop", Certificates: make([]kms.KMIPCertificateEntry, 1)}}}
+	env := serve(t, n)
+
+	for _, output := range []string{"table", "json"} {
+		n.calls = nil
+		code, out, said := lockstep(t, env, "", "kmip", "client", "revoke", "shop", "--keep", "3f9a1c07be52",
+			"-o", output)
+		if code != 0 || !strings.Contains(said, "locked out") || strings.Contains(out, "locked") || len(n.calls) != 1 {
+			t.Errorf("got status %d, %d requests, %q and %q; want one request, and a caution on standard error",
+				code, len(n.calls), out, said)
+		}
+	}
+}
+
 func TestKMIPRevokeChecksUsageOnlyOnATerminal(t *testing.T) {
 	n := newKMIPNode(t)
 	n.does("kmip client create shop --scope s --out " + n.dir + "old")

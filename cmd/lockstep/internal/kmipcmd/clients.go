@@ -58,7 +58,7 @@ func (a commands) revoke() *cobra.Command {
 		Long: `Revokes a client's certificates. The revocation also applies to connections that
 are already open. To leave one certificate valid, specify it with --keep. On a
 terminal, the command warns you if there is no record that the client has used
-that certificate.`,
+that certificate. In a script, it prints a caution without checking.`,
 		Example: "  lockstep kmip client revoke orders-db --keep 3f9a1c07be52\n" +
 			"  lockstep kmip client revoke orders-db"})
 	cmd.Flags().StringVar(&r.Keep, "keep", "", "certificate to keep, as printed by 'kmip client renew' and 'kmip "+
@@ -71,9 +71,15 @@ that certificate.`,
 func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.RevokeKMIPClientRequest,
 	opts ...client.Option) (*kms.KMIPClientEntry, error) {
 	entry, err := c.RevokeKMIPClient(ctx, r, opts...)
-	if err != nil || len(entry.Certificates) == 0 || !a.MayReadForAdvice() {
+	if err != nil || len(entry.Certificates) == 0 {
 		return entry, err
 	}
+	if !a.MayReadForAdvice() {
+		a.Remark("Caution: a client that still uses a revoked certificate is locked out. To see which certificates " +
+			"are in use, run 'lockstep kmip client list --usage'.")
+		return entry, nil
+	}
+
 	isUsed := func(e kms.KMIPClientEntry) bool {
 		return e.Name == entry.Name && len(e.Certificates) > 0 && e.Certificates[0].LastUsedAt != nil
 	}
