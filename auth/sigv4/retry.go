@@ -26,11 +26,6 @@ func InvocationID(h http.Header) string {
 	return "sigv4:id:" + id
 }
 
-// RetryID is the former name of InvocationID at the REST door.
-//
-// Deprecated: Use InvocationID.
-func RetryID(h http.Header) string { return InvocationID(h) }
-
 // Region returns the region in the scope of a request's signature, or "" if the scope cannot be parsed. It verifies
 // nothing. Parse checks whether the region is allowed.
 func Region(h http.Header) string { return credentialPart(h, 2) }
