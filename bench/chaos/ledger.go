@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -142,13 +143,24 @@ func (l *ledger) firstSeed(wanted uint64) (uint64, error) {
 }
 
 func (l *ledger) add(p runRecord) error {
-	p.Commit, p.Code, p.Arguments = l.commit, l.code, strings.Join(os.Args[1:], " ")
+	p.Commit, p.Code, p.Arguments = l.commit, l.code, recordedArguments(flag.CommandLine)
 	l.runs = append(l.runs, p)
 	line, err := json.Marshal(p)
 	if err != nil || l.path == "" {
 		return err
 	}
 	return l.append(append(line, '\n'))
+}
+
+// recordedArguments lists the flags that were set, without the paths, which mean nothing on another machine.
+func recordedArguments(flags *flag.FlagSet) string {
+	var all []string
+	flags.Visit(func(f *flag.Flag) {
+		if kind, _ := flag.UnquoteUsage(f); kind != "file" && kind != "directory" {
+			all = append(all, fmt.Sprintf("-%s=%s", f.Name, f.Value))
+		}
+	})
+	return strings.Join(all, " ")
 }
 
 func (l *ledger) append(line []byte) error {
