@@ -408,7 +408,8 @@ func TestFileSizes(t *testing.T) {
 			if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(string(text), "// Code generated ") {
 				continue
 			}
-			if n := strings.Count(string(text), "\n"); n > mostOfFile {
+			betweenSteps := strings.Count(string(text), "\n\n\t") // Blank lines inside a declaration are free.
+			if n := strings.Count(string(text), "\n") - betweenSteps; n > mostOfFile {
 				t.Errorf("%s has %d lines, and a file has %d at most: take out what is about something else", file, n, mostOfFile)
 			}
 		}

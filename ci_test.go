@@ -3,7 +3,11 @@
 package lockstep_test
 
 import (
+	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -23,4 +27,29 @@ func TestFullChecksResume(t *testing.T) {
 		e.Setenv("SCRIPTS", scripts)
 		return err
 	}})
+}
+
+func TestHardFormsAreFound(t *testing.T) {
+	if err := launch.DependOn(".ci"); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "f.go")
+	source := `package p
+func f() {
+	_ = a || b && c
+	_ = a && b || c
+	_ = a || (b && c) || a&b != 0
+	if wipe(); a {}
+	if err := wipe(); err != nil {}
+	switch wipe(); {}
+}`
+	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	out, err := exec.Command("go", "run", "./.ci/forms", file).CombinedOutput()
+	got := regexp.MustCompile(`go:\d+`).FindAllString(string(out), -1)
+	if want := []string{"go:3", "go:4", "go:6", "go:8"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %s (%v), want the lines %q", out, err, want)
+	}
 }

@@ -1,8 +1,11 @@
-"""Lints the lines of the working tree that are new or changed since these checks began.
+"""Lints the lines of the working tree that are new or changed: lint.py LAST-RELEASE
 
-Go lines have at most 120 columns. Python goes through flake8, the examples also through mypy, scripts through
-shellcheck, Node's modules through ESLint, and Java through javac's lint. What these tools say about older lines is
-dropped, so that nobody has to rewrite a file to change one line.
+In CI, those are the lines since each check began. Elsewhere they are the lines since the upstream branch, or else since
+the last release, and only the linters of the changed files are needed.
+
+Go goes through gofmt and .ci/forms, and has at most 120 columns. Python goes through flake8, the examples also through
+mypy, scripts through shellcheck, Node's modules through ESLint, and Java through javac's lint. What these tools say
+about older lines is dropped, so that nobody has to rewrite a file to change one line.
 """
 
 import os
@@ -10,9 +13,11 @@ import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 
 BASE = "35f0dff"  # Release 2, the last commit without these checks.
+FORMS_BASE = "d7b159e3"  # Release 6, the last commit without .ci/forms.
 COLUMNS = 120
 TAB = 4
 
@@ -25,10 +30,12 @@ def read(path: str) -> list[str]:
     return Path(path).read_text(encoding="utf-8", errors="replace").split("\n")
 
 
-def changed_lines() -> dict[str, set[int]]:
+def changed_lines(base: str) -> dict[str, set[int]]:
     """Returns the numbers of the changed lines by file. A line that was only moved or aligned is not among them."""
+    if subprocess.run(["git", "cat-file", "-e", base + "^{commit}"], capture_output=True).returncode != 0:
+        sys.exit(f"Commit {base} is not in this clone. 'git fetch --unshallow' fetches the whole history.")
     changed: dict[str, set[int]] = {}
-    diff = git("diff", "--no-color", "--no-ext-diff", "--no-prefix", "-U0", "-w", "-M", "-l0", BASE, "--")
+    diff = git("diff", "--no-color", "--no-ext-diff", "--no-prefix", "-U0", "-w", "-M", "-l0", base, "--")
     for patch in re.split(r"^diff --git ", diff, flags=re.M):
         name = re.search(r"^\+\+\+ ([^\t\n]+)", patch, re.M)
         if name and name[1] != "/dev/null":
@@ -68,17 +75,32 @@ def is_script(path: str) -> bool:
     return path.endswith(".sh") or bool(re.match(r"#(!| shellcheck ).*\b(ba)?sh\b", read(path)[0]))
 
 
-def main() -> int:
-    if subprocess.run(["git", "cat-file", "-e", BASE + "^{commit}"], capture_output=True).returncode != 0:
-        sys.exit(f"Commit {BASE} is not in this clone. 'git fetch --unshallow' fetches the whole history.")
-    changed = changed_lines()
+def unformatted(paths: list[str]) -> list[str]:
+    if not paths:
+        return []
+    done = subprocess.run(["gofmt", "-l", *paths], capture_output=True, text=True)
+    if done.returncode != 0:
+        sys.exit(f"gofmt failed:\n{done.stderr}")
+    return [f"{path}: not formatted by gofmt" for path in done.stdout.splitlines()]
+
+
+def on_changed_lines(found: list[str], changed: dict[str, set[int]]) -> list[str]:
+    places = ((line, *line.split(":", 2)[:2]) for line in found)
+    return [line for line, path, number in places if int(number) in changed.get(os.path.relpath(path), ())]
+
+
+def lint(changed: dict[str, set[int]]) -> list[str]:
     python = [path for path in changed if path.endswith(".py")]
     examples = [path for path in python if path.startswith("examples/")]
     scripts = [path for path in changed if is_script(path)]
     node = [path for path in changed if path.endswith(".mjs")]
     java = [path for path in changed if path.endswith(".java")]
 
-    found = [line for path in changed if path.endswith(".go") for line in long_lines(path)]
+    linters = {"flake8": python, "mypy": examples, "shellcheck": scripts, "eslint": node, "javac": java}
+    if subprocess.run(["bash", ".ci/packages", *(name for name, paths in linters.items() if paths)]).returncode != 0:
+        sys.exit(1)
+
+    found = [line for path in go_files(changed) for line in long_lines(path)]
     found += findings(["flake8", f"--max-line-length={COLUMNS}"], python)
     found += findings(["mypy", "--check-untyped-defs", "--ignore-missing-imports", "--cache-dir=/dev/null"], examples)
     found += findings(["shellcheck", "--external-sources", "--format=gcc"], scripts)
@@ -86,14 +108,29 @@ def main() -> int:
     found += findings(["eslint", "--no-eslintrc", "--config=.ci/eslint.json", "--format=unix"], node)
     with tempfile.TemporaryDirectory() as classes:
         found += findings(["javac", "-Xlint:all", "--release", "17", "-d", classes], java)
+    return on_changed_lines(found, changed)
 
-    status = 0
+
+def go_files(paths: Iterable[str]) -> list[str]:
+    return [path for path in paths if path.endswith(".go")]
+
+
+def main() -> int:
+    if os.environ.get("CI") == "true":
+        changed = changed_lines(BASE)
+        recent = changed_lines(FORMS_BASE)
+        formatted = git("ls-files", "--cached", "--others", "--exclude-standard").splitlines()
+    else:
+        upstream = subprocess.run(["git", "merge-base", "HEAD", "@{upstream}"], capture_output=True, text=True)
+        base = upstream.stdout.strip() or sys.argv[1]
+        changed = recent = changed_lines(base)
+        formatted = list({*changed, *git("diff", "--name-only", base).splitlines()})  # also if only spaces differ
+
+    found = unformatted([path for path in go_files(formatted) if os.path.isfile(path)]) + lint(changed)
+    found += on_changed_lines(findings(["go", "run", "./.ci/forms"], go_files(recent)), recent)
     for line in found:
-        path, number, _ = line.split(":", 2)
-        if int(number) in changed.get(os.path.relpath(path), ()):
-            print(line)
-            status = 1
-    return status
+        print(line)
+    return 1 if found else 0
 
 
 if __name__ == "__main__":
