@@ -131,6 +131,28 @@ func TestArchivedBackupThatIsAheadStays(t *testing.T) {
 	}
 }
 
+func TestAMergeDoesNotSettleAnArchivedBackupOfAnotherHistory(t *testing.T) {
+	archived := bucketError(t, "InvalidObjectState")
+	onSite(t, 6, func(c *site) {
+		image := c.state.View()
+		first, _ := c.lose(1)
+		pass(48 * time.Hour)
+		at := &coldStore{Directory: store.Directory{Path: c.dir}, after: 20 * time.Hour, opens: archived}
+		c.days(1, c.restart(c.node("a", true, ""), at))
+		second := c.state.View()
+		c.boot(image)
+
+		n := c.restart(c.node("a", true, ""), at)
+		c.write(1)
+		c.after(0, n)
+		n.Keeper.AfterMerge(c.Context(), second, true)
+		c.days(6, n)
+		if !c.has(first) {
+			c.Errorf("got %q, want %s, which was never merged", made(c.T, c.dir), first)
+		}
+	})
+}
+
 func TestDeniedDeletionIsRemindedOfAfterADay(t *testing.T) {
 	for denial, reminds := range map[error]bool{fs.ErrPermission: true, bucketError(t, "AccessDenied"): true,
 		bucketError(t, "RetentionPolicyNotMet"): false, store.ErrVersionRemains: false} {
@@ -145,6 +167,8 @@ func TestDeniedDeletionIsRemindedOfAfterADay(t *testing.T) {
 
 			c.days(4, n)
 			want("at the first denial", false)
+			pass(24 * time.Hour)
+			want("without a second attempt", false)
 			c.days(1, n)
 			want("a day later", reminds)
 			at.deletion = nil

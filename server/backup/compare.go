@@ -118,7 +118,7 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 	s.marks = s.marks.with(sharedOnly)
 
 	inDoubt := len(ahead) > 0 || s.undecided || incomplete != nil || unsure != nil
-	if err := s.protectArchived(all, pauses, inDoubt); err != nil {
+	if err := s.protectArchived(ctx, all, pauses, inDoubt); err != nil {
 		incomplete = err
 	}
 

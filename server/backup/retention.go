@@ -18,6 +18,11 @@ const gapGracePeriod = 24 * time.Hour
 // denialGracePeriod is how long the deletion of an expired backup may be denied before operators are reminded of it.
 const denialGracePeriod = 24 * time.Hour
 
+type denial struct {
+	first    time.Time
+	repeated bool
+}
+
 // inventory lists this cluster's scheduled backups in a store. An epoch is the time from one restore or recovery of the
 // cluster to the next.
 type inventory struct {
@@ -101,7 +106,7 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 	defer s.mu.Unlock()
 	s.listed, s.oldest, s.oldestBeforeRestore = st.hiddenErr == nil, oldest, kept
 	s.versionsUnseen = errors.Is(st.hiddenErr, store.ErrVersionsUnseen)
-	maps.DeleteFunc(s.denied, func(n archive.Name, _ time.Time) bool {
+	maps.DeleteFunc(s.denied, func(n archive.Name, _ denial) bool {
 		return !slices.Contains(st.current, n) && !slices.Contains(st.hidden, n)
 	})
 }
@@ -116,9 +121,10 @@ func (s *Schedule) noteDeletion(n archive.Name, at time.Time, err error) {
 	}
 
 	if s.denied == nil {
-		s.denied = map[archive.Name]time.Time{}
+		s.denied = map[archive.Name]denial{}
 	}
-	s.denied[n] = earlier(s.denied[n], at)
+	before, repeated := s.denied[n]
+	s.denied[n] = denial{earlier(before.first, at), repeated}
 }
 
 // expired reports whether backup n is older than Retain. own.Made is the current time. Clock jumps and time during

@@ -90,8 +90,8 @@ type Schedule struct {
 	oldestBeforeRestore time.Time // creation time of this cluster's oldest backup from before a restore
 	foreignBackups      int       // number of backups in the store, counted while this node has no cluster
 	versionsUnseen      bool      // whether the store has object versions that this node cannot list
-	// denied holds the expired backups that this node may not delete, each with the time of the first denial.
-	denied map[archive.Name]time.Time
+	// denied holds the expired backups that this node may not delete.
+	denied map[archive.Name]denial
 }
 
 // situation holds everything whose change calls for a look at the store.
@@ -139,8 +139,10 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	if !s.lookingSince.IsZero() && time.Since(s.lookingSince) > relistInterval {
 		a.Trouble = publicFailureReason(context.DeadlineExceeded)
 	}
-	for _, since := range s.denied {
-		a.DeletionDenied = a.DeletionDenied || time.Since(since) >= denialGracePeriod
+	for _, d := range s.denied { // Once another node makes the backups, this one no longer tries.
+		if d.repeated && time.Since(d.first) >= denialGracePeriod && s.last.Node == s.Keeper.Name {
+			a.DeletionDenied = true
+		}
 	}
 	if len(s.ahead) > 0 {
 		known, _ := marksIn(v) // The reminder ends with the merge, not with the next look.
