@@ -36,7 +36,9 @@ func isSlowByNature(op *kms.Operation, request any) bool {
 		return strings.HasPrefix(string(r.KeyPairSpec), "RSA_")
 	}
 	switch op {
-	case kms.OpLookupEvents, kms.OpDestructionStatus, kms.OpGetClusterStatus: // They run on all nodes.
+	case kms.OpGetParametersForImport: // It generates an RSA key.
+		return true
+	case kms.OpLookupEvents, kms.OpDestructionStatus: // They run on all nodes.
 		return true
 	case kms.OpWhoCan, kms.OpWhoCanAccess, kms.OpListAccess, kms.OpDescribeAccess, kms.OpListLockedKeys:
 		return true // They evaluate the policies of a whole account.
@@ -145,13 +147,18 @@ func (c *Client) timeLeft(ctx context.Context) time.Duration {
 // hedge runs attempt, which asks n. While that is slow, it starts try for one of the others after another, as long
 // as mayMove. The first node for which try is true wins, which cancels the rest. Nothing outlives the call.
 // The nodes that the winner has overtaken are avoided.
-func (c *Client) hedge(ctx context.Context, n *node, others []*node, cost int, mayMove func() bool,
+func (c *Client) hedge(ctx context.Context, t target, n *node, others []*node, mayMove func() bool,
 	attempt func(context.Context), try func(context.Context, *node) bool) (winner *node) {
 	r, began, limit := c.routing, time.Now(), c.timeLeft(ctx)
 	delay := max(time.Millisecond, min(hedgeDelay, limit/time.Duration(len(others)+2)))
 	if others[0] == n { // A second connection helps only if the address is a load balancer's.
 		delay = max(delay, limit/3)
 	}
+	cost := hedgeCost
+	if t.slow {
+		cost = 0 // Being slow is no sign of trouble, and a health check is little beside such a read.
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var running sync.WaitGroup
@@ -198,7 +205,7 @@ func (c *Client) hedge(ctx context.Context, n *node, others []*node, cost int, m
 	// A winner that was slow too may have won by chance. The hedge then counts as vain, and the others are probed
 	// at once.
 	probeIn := probeInterval
-	if winnerTook > hedgeDelay {
+	if t.hedged && winnerTook > hedgeDelay {
 		probeIn = 0
 	} else if paid {
 		r.charge(-cost, maxDebt)
@@ -216,7 +223,7 @@ func (c *Client) askHedged(ctx context.Context, t target, o *options, n *node, o
 	ask askFunc) (_ *node, err error) {
 	template, hedges := *o, make([]*options, len(c.nodes))
 	var sent atomic.Int32
-	winner := c.hedge(ctx, n, others, hedgeCost, func() bool { return true },
+	winner := c.hedge(ctx, t, n, others, func() bool { return true },
 		func(ctx context.Context) { err = c.askIfNewest(ctx, t, o, n, ask) },
 		func(ctx context.Context, m *node) bool {
 			own := new(template)
@@ -265,16 +272,15 @@ func (c *Client) askConnected(ctx context.Context, t target, o *options, n *node
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	unsent := func() bool { return dialed.Load() && !connected.Load() }
 	repeatable := func() bool { return (t.slow && !unsent()) || (t.isChange && !o.noTimeout && connected.Load()) }
-	cost := hedgeCost
-	if t.slow {
-		cost = 0 // Being slow is no sign of trouble, and a health check is little beside such a read.
-	}
 	patience := min(probeTimeout, c.timeLeft(ctx)/3)
-	winner := c.hedge(ctx, n, others, cost, func() bool { return repeatable() || unsent() },
+	winner := c.hedge(ctx, t, n, others, func() bool { return repeatable() || unsent() },
 		func(ctx context.Context) { err = c.askIfNewest(httptrace.WithClientTrace(ctx, trace), t, o, n, ask) },
 		func(ctx context.Context, m *node) bool {
-			if repeatable() {
-				return c.isSilent(ctx, n, patience) && c.serves(ctx, m)
+			for repeatable() {
+				hung := c.isSilent(ctx, n, patience) && c.serves(ctx, m)
+				if hung || !t.slow || !sleep(ctx, time.Second) { // The node may yet hang during a slow read.
+					return hung
+				}
 			}
 			return c.serves(ctx, m) && unsent()
 		})

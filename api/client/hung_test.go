@@ -250,6 +250,10 @@ func TestSlowOperationMovesOnlyFromAHungNode(t *testing.T) {
 			_, err := h.GenerateDataKeyPair(ctx, &kms.GenerateDataKeyPairRequest{KeyID: "k", KeyPairSpec: kms.RSA4096})
 			return err
 		},
+		"import": func(ctx context.Context, h *hanging) error {
+			_, err := h.GetParametersForImport(ctx, &kms.GetParametersForImportRequest{KeyID: "k"})
+			return err
+		},
 		"search": func(ctx context.Context, h *hanging) error {
 			_, err := h.LookupEvents(ctx, &kms.LookupEventsRequest{})
 			return err
@@ -274,10 +278,11 @@ func TestSlowOperationMovesOnlyFromAHungNode(t *testing.T) {
 			}
 
 			h.faults.Clear()
-			h.faults.Store("a", "header")
+			h.faults.Store("a", time.Hour)
+			time.AfterFunc(2*time.Second, func() { h.faults.Store("a", "header") })
 			began := time.Now()
-			if err := call(t.Context(), h); err != nil || time.Since(began) > 4*time.Second {
-				t.Errorf("%s: got %v after %v, want a result from another node within 4 s", name, err,
+			if err := call(t.Context(), h); err != nil || time.Since(began) > 6*time.Second {
+				t.Errorf("%s: got %v after %v, want a result from another node within 6 s", name, err,
 					time.Since(began))
 			}
 		})
