@@ -33,6 +33,7 @@ func (p *Pool) AwaitHandshake(ctx context.Context, conn net.Conn) error {
 	case p.handshakes <- struct{}{}:
 		runtime.Gosched() // Go behind the work that is ready now.
 		<-p.handshakes
+		endMessage(conn)
 		return nil
 	case <-time.After(maxHandshakeWait):
 		return errTooManyHandshakes

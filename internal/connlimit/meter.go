@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// The memory of a TLS connection. A large request makes its buffers grow, most of all if the client stalls in it, and
-// they do not all shrink again.
+// The memory of a TLS connection. A request that is not small borrows large buffers until it ends, which a client can
+// delay. Those of TLS do not shrink afterwards.
 const (
 	MinCost = 40 << 10
 	MaxCost = 128 << 10
@@ -17,8 +17,8 @@ const (
 	largeRequest = 64 << 10 // Beyond this many bytes, the doors limit the number of requests.
 )
 
-// Metered returns a listener whose connections count toward the limit by the largest request that they have sent or
-// begun. It belongs below TLS, so that it sees handshakes too.
+// Metered returns a listener whose connections count toward the limit by the size of their requests. It
+// belongs below TLS, so that it sees handshakes too.
 func (p *Pool) Metered(l net.Listener) net.Listener { return meteredListener{l, p} }
 
 type meteredListener struct {
@@ -39,17 +39,29 @@ type meteredConn struct {
 	net.Conn
 	pool     *Pool
 	received atomic.Int64 // bytes since the last response
-	largest  atomic.Int64 // the most that received has been, up to largeRequest
+	largest  atomic.Int64 // size of the largest request that has ended, up to largeRequest
 }
 
 // Read implements net.Conn.
 func (c *meteredConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if size := min(c.received.Add(int64(n)), largeRequest); size > max(c.largest.Load(), smallRequest) {
-		c.largest.Store(size)
-		c.pool.charge(c, int((size-smallRequest)*(MaxCost-MinCost)/(largeRequest-smallRequest)))
+	if size := c.received.Add(int64(n)); size > smallRequest && size-int64(n) <= smallRequest {
+		c.pool.charge(c, MaxCost-MinCost)
 	}
 	return n, err
+}
+
+// endMessage notes that a request or a ClientHello on a connection has been dealt with.
+func endMessage(conn net.Conn) {
+	c, ok := socket(conn).(*meteredConn)
+	if !ok {
+		return
+	}
+	if size := min(c.received.Swap(0), largeRequest); size > smallRequest {
+		size = max(size, c.largest.Load())
+		c.largest.Store(size)
+		c.pool.charge(c, int(size*(MaxCost-MinCost)/largeRequest))
+	}
 }
 
 // CloseWrite lets net/http deliver an error to a client that is still sending.

@@ -197,9 +197,7 @@ func (p *Pool) Serving(conn net.Conn) { p.set(conn, busy, busy) }
 
 // Idle notes that the response has been sent.
 func (p *Pool) Idle(conn net.Conn) {
-	if m, ok := socket(conn).(*meteredConn); ok {
-		m.received.Store(0)
-	}
+	endMessage(conn)
 	p.set(conn, idle, anonymous)
 }
 

@@ -179,7 +179,8 @@ func (s *sender) Read(b []byte) (int, error) { return len(b), nil }
 func (s *sender) Close() error               { return nil }
 
 func TestLargeRequestsLowerTheLimit(t *testing.T) {
-	for size, want := range map[int]int{smallRequest: 100, 20 << 10: 63, largeRequest: 40, 1 << 20: 40} {
+	const stalls = smallRequest + 1
+	for size, want := range map[int]int{smallRequest: 100, stalls: 40, 20 << 10: 57, largeRequest: 40, 1 << 20: 40} {
 		p := NewPool(func() int { return 100 }, func(net.Addr) {})
 		p.Floor = func() int { return 40 }
 		var all []net.Conn
@@ -192,7 +193,9 @@ func TestLargeRequestsLowerTheLimit(t *testing.T) {
 
 		for _, conn := range slices.Concat(all, all) { // A second request of the same size costs no more.
 			conn.Read(make([]byte, size))
-			p.Idle(conn)
+			if size != stalls {
+				p.Idle(conn)
+			}
 		}
 		if got := p.Stats(); got.Open < want || got.Open > want+5 {
 			t.Errorf("requests of %d bytes: got %+v, want about %d open", size, got, want)
