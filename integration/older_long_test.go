@@ -5,6 +5,7 @@ package integration
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
@@ -47,7 +48,12 @@ func TestRelease4SavesThisRelease(t *testing.T) { savesThisRelease(t, 4) }
 
 func TestRelease5SavesThisRelease(t *testing.T) { savesThisRelease(t, 5) }
 
-func TestLastReleaseSavesThisRelease(t *testing.T) { savesThisRelease(t, released.Last) }
+func TestLaterReleasesSaveThisRelease(t *testing.T) {
+	t.Parallel()
+	for release := 6; release <= released.Last; release++ {
+		t.Run(fmt.Sprint("release", release), func(t *testing.T) { savesThisRelease(t, release) })
+	}
+}
 
 func savesThisRelease(t *testing.T, release int) {
 	t.Parallel()
