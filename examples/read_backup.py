@@ -4,6 +4,8 @@
     python3 read_backup.py lockstep.backup decrypt data.key --context app=shop < shares.txt
     python3 read_backup.py lockstep.backup secret kv/shop/db < shares.txt
     python3 read_backup.py lockstep.backup key alias/signer < shares.txt
+    python3 read_backup.py lockstep.backup kmip orders-master-key < shares.txt
+    python3 read_backup.py lockstep.backup file dump.age --out dump < shares.txt
 
 server/backup/archive/FORMAT.md specifies the format, including the field numbers that are used here.
 """
@@ -15,12 +17,17 @@ import hashlib
 import hmac
 import os
 import re
+import shutil
 import struct
+import subprocess
 import sys
+import tempfile
 import uuid
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
+from urllib.parse import unquote_to_bytes
 
 try:
     import cbor2
@@ -32,8 +39,31 @@ except ImportError as missing:
     sys.exit(f"read_backup: {missing}; install python3-cbor2 and python3-cryptography")
 
 NEWEST_LEVEL = 6
-SEAL_CONFIG, KEY, MATERIAL, ALIAS, SECRET, SECRET_VALUE = 1, 6, 7, 8, 21, 22
+SEAL_CONFIG, KEY, MATERIAL, ALIAS, SECRET, SECRET_VALUE, KMIP_OBJECT = 1, 6, 7, 8, 21, 22, 29
 Fields = dict[int, Any]
+Row = tuple[str, str, str, str, str]
+
+# 'list' names every other kind of record as omitted, also one that this program has never heard of.
+PRINTED = {MATERIAL, ALIAS, SECRET_VALUE}
+BOOKKEEPING = {SEAL_CONFIG, 2, 12, 16, 17, 19, 20, 30}
+OMITTED = {
+    KEY: "descriptions, tags and settings of keys", SECRET: "metadata of secrets",
+    KMIP_OBJECT: "attributes of KMIP objects other than names", 3: "accounts", 4: "users, groups and roles",
+    5: "access keys", 9: "key policies", 10: "grants", 11: "settings", 13: "managed policies", 14: "identity providers",
+    15: "signing keys of audit logs", 18: "parts of an uploaded backup", 23: "mounts", 24: "auth mounts",
+    25: "revoked sessions", 26: "external key stores and their credentials", 27: "AppRole secret IDs",
+    28: "stored tokens", 31: "changes that a rejoin left open", 32: "suspensions", 33: "approvers",
+    34: "approval requests",
+}
+KMIP_TYPES = {2: "SymmetricKey", 7: "SecretData", 8: "OpaqueObject"}
+
+MAX_AGE_HEADER = 2 << 20
+# age accepts a file key only from a plugin (c2sp.org/age-plugin). This one takes it from the environment, so that the
+# key is neither in a file nor in the list of processes.
+AGE_PLUGIN = r"""#!/bin/sh
+printf '%s\n' '-> file-key 0' "$FILE_KEY" '-> done' ''
+while read -r _; do :; done
+"""
 
 
 class Refusal(Exception):
@@ -188,7 +218,7 @@ class Backup:
     def decrypt(self, ciphertext: bytes, context: dict[bytes, bytes]) -> bytes:
         require(ciphertext[:2] != b"\1\2", "ciphertexts of external key stores are unsupported")
         require(ciphertext[:2] == b"\1\1" and len(ciphertext) >= 114, "this is not a complete symmetric ciphertext; "
-                "those of RSA keys, of 'lockstep file', of XKS and of Vault itself are unsupported")
+                "those of RSA keys, of XKS and of Vault itself are unsupported, and 'file' reads age files")
         header, key_id = ciphertext[:22], uuid.UUID(bytes=ciphertext[2:18])
         aad = header + len(context).to_bytes(2, "big") + b"".join(prefixed(2, *p) for p in sorted(context.items()))
         materials = [material[3] for material in self.all(MATERIAL) if material[1] == key_id.bytes]
@@ -211,13 +241,48 @@ def only(found: list[Fields], what: str) -> Fields:
     return found[0]
 
 
+def kmip_objects(backup: Backup, args: argparse.Namespace) -> list[Fields]:
+    return [o for o in backup.all(KMIP_OBJECT) if args.account in (None, o[1])]  # They belong to no region.
+
+
+def kmip_name(kmip: Fields) -> str:
+    return str(kmip.get(10, {}).get(1, ""))
+
+
+def kmip_row(kmip: Fields) -> Row:
+    """Quotes the texts that a client chose, which can contain any character."""
+    texts = [f" {label} {text!r}" for label, text in (("name", kmip_name(kmip)), ("imported", kmip.get(18))) if text]
+    kind = KMIP_TYPES.get(kmip[4], f"type {kmip[4]}")
+    return "kmip", kmip[1], kmip[2], kmip[3], kind + "".join(texts) + " destroyed" * (15 in kmip)
+
+
+def omissions(backup: Backup, keys: list[Fields]) -> Iterator[Row]:
+    """Names what no command prints: first for each of the keys, and then by kind for the whole backup."""
+    for key in keys:
+        place = "omitted", key[1][1], key[1][2], key[2]
+        materials = backup.materials(key)
+        if 33 in key:
+            yield *place, "the key is in an external key store, so nothing that it encrypted can be read"
+        elif not materials:
+            yield *place, "the backup has no material of this key"
+        for entry in materials:
+            if 9 in entry and 4 in backup.get(MATERIAL, bytes.fromhex(entry[2])):
+                yield *place, f"the HMAC key that version {entry[1]} had in Vault"
+    counts = Counter(kind for kind, _ in backup.records)
+    for kind in counts.keys() - PRINTED - BOOKKEEPING:
+        yield "omitted", "-", "-", OMITTED.get(kind, f"unknown records of kind {kind}"), f"records {counts[kind]}"
+
+
 def list_names(backup: Backup, args: argparse.Namespace) -> bytes:
+    keys = in_scope(backup, KEY, args)
     rows = [("alias", a[1][1], a[1][2], a[2], a[3]) for a in in_scope(backup, ALIAS, args)]
     rows += [("key", k[1][1], k[1][2], k[2], f"{k[4]} version {m[1]} material {m[2]}")
-             for k in in_scope(backup, KEY, args) for m in backup.materials(k)]
+             for k in keys for m in backup.materials(k)]
+    rows += [kmip_row(o) for o in kmip_objects(backup, args)]
     rows += [("secret", s[1][1], s[1][2], s[2], f"version {v[1]}" + " deleted" * (4 in v))
              for s in in_scope(backup, SECRET, args) for v in s.get(5, []) if not v.get(5)]
-    return "".join("\t".join(row) + "\n" for row in sorted(rows, key=lambda row: row[:4])).encode()
+    rows = sorted(rows, key=lambda row: row[:4]) + sorted(omissions(backup, keys), key=lambda row: row[:4])
+    return "".join("\t".join(row) + "\n" for row in rows).encode()
 
 
 def decrypt_file(backup: Backup, args: argparse.Namespace) -> bytes:
@@ -260,17 +325,116 @@ def read_key(backup: Backup, args: argparse.Namespace) -> bytes:
     return b"\n".join([b"-----BEGIN PRIVATE KEY-----", *lines, b"-----END PRIVATE KEY-----\n"])
 
 
+def read_kmip(backup: Backup, args: argparse.Namespace) -> bytes:
+    require(args.name, "the ID or name is empty")
+    objects = [o for o in kmip_objects(backup, args) if args.scope in (None, o[2])]
+    found = [o for o in objects if o[3] == args.name]
+    if not found:  # Only the ID is unique. A destroyed object has given up its name.
+        found = [o for o in objects if o.get(18) == args.name or (kmip_name(o) == args.name and 15 not in o)]
+    require(found, f"the backup has no KMIP object {args.name!r}; 'list' shows the IDs, also of destroyed objects")
+    require(len(found) == 1, f"there is more than one KMIP object {args.name!r}; "
+            "give its ID, or add --scope or --account, which 'list' shows")
+    value: bytes = found[0].get(7, b"")
+    return value.hex().encode() + b"\n"
+
+
+def age_header(start: bytes) -> tuple[int, bytes]:
+    """Returns the offset at which age must begin to read a file, and the unauthenticated stanzas of its header."""
+    armor = re.match(rb"(?:\xef\xbb\xbf)?\s*(-----BEGIN AGE ENCRYPTED FILE-----)([A-Za-z0-9+/\s]*)", start)
+    if armor:
+        text = b"".join(armor[2].split())
+        start = base64.b64decode(text[:len(text) // 4 * 4])
+    require(start.startswith(b"age-encryption.org/v1\n"), "this is not an age file, or a text conversion damaged it; "
+            "'decrypt' reads the output of 'lockstep encrypt'")
+    header, end, _ = start.partition(b"\n--- ")
+    require(end, "the file's header is truncated or damaged")
+    return armor.start(1) if armor else 0, header + b"\n"
+
+
+def unwrap_stanza(backup: Backup, line: bytes, body: bytes) -> bytes:
+    words = line.split(b" ")
+    require(words[0] == b"v1", "the file is damaged, or has a later format than this program")
+    text = body.replace(b"\n", b"")
+    require(len(words) in (2, 3) and len(line) < 1 << 16 and len(text) % 4 != 1, "the file's header is damaged")
+    pairs = [pair.replace(b"+", b" ").partition(b"=") for query in words[2:] for pair in query.split(b"&")]
+    context = {unquote_to_bytes(name): unquote_to_bytes(value) for name, _, value in pairs}
+    context[b"lockstep:purpose"] = b"file"
+    key = backup.decrypt(base64.b64decode(text + b"=" * (-len(text) % 4)), context)
+    require(len(key) == 16, "the file's header is damaged")
+    return key
+
+
+def file_key(backup: Backup, header: bytes) -> bytes:
+    """Returns the key of the first Lockstep stanza that opens."""
+    stanzas = re.findall(rb"^-> lockstep (.*)\n((?:[A-Za-z0-9+/]*\n)*)", header, re.MULTILINE)
+    require(stanzas, "the file is not encrypted under a Lockstep key; decrypt it with age")
+    require(len(stanzas) <= 16, "the file's header names more than 16 Lockstep keys")
+    problems = []
+    for line, body in stanzas:
+        try:
+            return unwrap_stanza(backup, line, body)
+        except Refusal as problem:
+            problems.append(problem)
+    raise problems[0]
+
+
+def run_age(key: bytes, source: IO[bytes], target: IO[bytes]) -> None:
+    """Has age authenticate and decrypt the whole file, including its header."""
+    age = shutil.which("age")
+    if age is None or os.name != "posix":
+        raise Refusal("'file' needs the program age (age-encryption.org) on Linux, macOS or another Unix")
+    with tempfile.TemporaryDirectory() as folder:
+        plugin = Path(folder, "age-plugin-backup")
+        plugin.write_text(AGE_PLUGIN)
+        plugin.chmod(0o700)
+        require(os.access(plugin, os.X_OK), "programs cannot run in the temporary directory; set TMPDIR to another one")
+        environment = {"PATH": folder + os.pathsep + os.environ.get("PATH", os.defpath),
+                       "FILE_KEY": base64.b64encode(key).decode().rstrip("=")}
+        done = subprocess.run([age, "--decrypt", "-j", "backup"], stdin=source, stdout=target, stderr=subprocess.PIPE,
+                              env=environment)
+    reason = done.stderr.decode(errors="replace").partition("\n")[0][:200]
+    require(done.returncode == 0, f"the file is truncated or altered, or age failed for another reason: {reason!r}")
+
+
+def recover_file(backup: Backup, args: argparse.Namespace) -> bytes:
+    """Gives the output its name only when it is whole, because age notices a truncation only at the end."""
+    out = Path(args.out)
+    require(not os.path.lexists(out), f"{args.out!r} exists; choose another --out")
+    with open(args.file, "rb") as source:
+        require(source.seekable(), "the encrypted file must not be a pipe")
+        offset, header = age_header(source.read(MAX_AGE_HEADER))
+        key = file_key(backup, header)
+        os.lseek(source.fileno(), offset, os.SEEK_SET)
+        descriptor, partial = tempfile.mkstemp(prefix="read_backup-", suffix=".partial", dir=out.parent)
+        try:
+            with open(descriptor, "wb") as target:
+                run_age(key, source, target)
+                os.fsync(descriptor)
+            require(not os.path.lexists(out), f"{args.out!r} exists; choose another --out")
+            os.rename(partial, out)
+        finally:
+            Path(partial).unlink(missing_ok=True)
+    return b""
+
+
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("backup")
     commands = parser.add_subparsers(dest="command", required=True)
-    listing = commands.add_parser("list", help="list the aliases, keys and secrets")
+    listing = commands.add_parser("list", help="list the aliases, keys, KMIP objects, secrets and what is omitted")
     decrypt = commands.add_parser("decrypt", help="decrypt a symmetric ciphertext")
     decrypt.add_argument("file", help="the ciphertext, in base64 or binary")
     decrypt.add_argument("--context", action="append", default=[], metavar="NAME=VALUE", help="repeatable")
     secret = commands.add_parser("secret", help="print a secret's value")
     key = commands.add_parser("key", help="print the material of a key, given its ID or alias/NAME")
     key.add_argument("--material", metavar="ID", help="needed if a merge left two materials with one version")
+    kmip = commands.add_parser("kmip", help="print the value of a KMIP object in hex")
+    kmip.add_argument("name", help="its ID, its imported ID or, unless it was destroyed, its name")
+    kmip.add_argument("--scope")
+    kmip.add_argument("--account", metavar="ID")
+    file = commands.add_parser("file", help="decrypt a file of 'lockstep file encrypt', using the program age")
+    file.add_argument("file", help="the encrypted file, binary or armored")
+    file.add_argument("--out", required=True, help="a new file, which appears only if the whole input is authentic")
     for command in secret, key:
         command.add_argument("name")
         command.add_argument("--version", type=int)
@@ -282,7 +446,8 @@ def arguments() -> argparse.Namespace:
 
 def main() -> None:
     args = arguments()
-    command = {"list": list_names, "decrypt": decrypt_file, "secret": read_secret, "key": read_key}[args.command]
+    command = {"list": list_names, "decrypt": decrypt_file, "secret": read_secret, "key": read_key,
+               "kmip": read_kmip, "file": recover_file}[args.command]
     try:
         result = command(Backup(Path(args.backup).read_bytes()), args)
         with open(sys.stdout.fileno(), "wb", closefd=False) as output:

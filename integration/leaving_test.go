@@ -236,11 +236,19 @@ type leaving struct {
 	c *testcluster.Cluster
 }
 
+func (l leaving) command(input string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(l.t.Context(), testcluster.Binary(l.t), args...)
+	cmd.Dir = l.dir
+	cmd.Env = append(environment(l.c), "LOCKSTEP_CACERT="+l.c.CACert())
+	cmd.Stdin = strings.NewReader(input)
+	return cmd
+}
+
 func (l leaving) lockstep(input, line string) string {
 	l.t.Helper()
-	cmd := exec.CommandContext(l.t.Context(), testcluster.Binary(l.t), strings.Fields(line)...)
+	cmd := l.command(input, strings.Fields(line)...)
 	var problem strings.Builder
-	cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stderr = l.dir, environment(l.c), strings.NewReader(input), &problem
+	cmd.Stderr = &problem
 	out, err := cmd.Output()
 	if err != nil {
 		l.t.Fatalf("lockstep %s: %v: %s", line, err, &problem)
@@ -293,7 +301,10 @@ func (l leaving) rekey() []string {
 // TestLeavingWithBackup follows the page's second section, with records from before and after a rekey.
 func TestLeavingWithBackup(t *testing.T) {
 	t.Parallel()
+	need.Program(t, "age")
 	l := newLeaving(t)
+	l.lockstep("a dump", "file encrypt alias/app --out dump.age")
+	l.lockstep("", "kmip create orders-master-key --scope orders")
 	shares := l.rekey()
 	l.lockstep("", "key rotate alias/app")
 	const context = " --context é=ü --context z= --context a=b=c" // not in the order of their bytes
@@ -323,6 +334,7 @@ func TestLeavingWithBackup(t *testing.T) {
 	r.follow("Reading a backup without Lockstep", os.Environ())
 	if string(r.read(r.path("data.key.plain"))) != "data key\x00\xff\n" ||
 		!bytes.Equal(r.read(r.path("db.json")), secret.Value) ||
+		string(r.read(r.path("dump"))) != "a dump" || len(r.read(r.path("master.hex"))) != 2*32+1 ||
 		!bytes.Equal(publicKeyOf(t, string(r.read(r.path("signer.pem")))), signer.PublicKey) {
 		t.Error("the page's commands gave other values than the cluster")
 	}
