@@ -160,8 +160,8 @@ var Advice = map[string]string{
 	"backup_gone": "unless a job moved the file, check the destination (backup.to) and take a backup: " + saveManually,
 	"backup_shares": "keep the old shares. If no new backup appears within a minute, check the node's log and take " +
 		"one: " + saveManually,
-	"backup_trouble": "check the node's log, and repair or mount the destination (backup.to). Meanwhile: " +
-		saveManually,
+	"backup_trouble": "the node's log names the files and the cause. If the destination (backup.to) has failed, " +
+		"repair or mount it. Meanwhile: " + saveManually,
 	"backup_retention": "allow the node to delete files in backup.to (in a bucket: s3:DeleteObject and " +
 		"s3:DeleteObjectVersion). The reminder then ends with the next scheduled backup. To keep all backups " +
 		"instead, set backup.retain to 0s on every node",

@@ -56,7 +56,10 @@ func mayBeAhead(n archive.Name, epoch uint64, known marks, pauses []span) bool {
 		state := &archive.Manifest{Epoch: ahead.Epoch, Index: ahead.Index, LogTime: ahead.To}
 		return ahead.Epoch == n.Epoch && made <= ahead.To+dateSlack && !anyHas(known.Merged, state)
 	}
-	skipped := func(p span) bool { return p.Epoch == n.Epoch && p.From+dateSlack < made && made < p.To-clockSlack }
+	skipped := func(p span) bool {
+		beforeFirstCommand := p.From <= 1
+		return !beforeFirstCommand && p.Epoch == n.Epoch && p.From+dateSlack < made && made < p.To-clockSlack
+	}
 	merged := func(m span) bool { return m.Epoch == n.Epoch && m.From-clockSlack <= made && made <= m.To+dateSlack }
 
 	lost := n.Epoch > epoch || slices.ContainsFunc(pauses, skipped)

@@ -79,6 +79,13 @@ func TestArchivedBackupsExpire(t *testing.T) {
 	})
 }
 
+func TestNothingIsLostBeforeTheFirstCommand(t *testing.T) {
+	n := archive.Name{Epoch: 1, Made: time.Now().Add(-time.Hour)}
+	if mayBeAhead(n, 1, marks{}, []span{{Epoch: 1, From: 1, To: time.Now().UnixMilli()}}) {
+		t.Error("got a doubt about a backup that is dated before the cluster's first command, want none")
+	}
+}
+
 func TestArchivedBackupsStayWhileOthersAreInDoubt(t *testing.T) {
 	archived := bucketError(t, "InvalidObjectState")
 	onSite(t, 6, func(c *site) {

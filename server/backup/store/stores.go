@@ -43,6 +43,7 @@ func pathStyle(env awsenv.Env) (bool, error) {
 var remedies = map[string]string{
 	"PathStyleDomainForbidden":   "set " + pathStyleVariable + "=false", // Tencent COS
 	"SecondLevelDomainForbidden": "set " + pathStyleVariable + "=false", // Alibaba OSS
+	"InvalidObjectState":         "restore the file from its storage class first",
 	"ExpiredToken": "use AWS_WEB_IDENTITY_TOKEN_FILE or a credential_process, so that the credentials " +
 		"are renewed automatically",
 }
