@@ -1,6 +1,11 @@
 package fsm
 
-import "testing"
+import (
+	"bytes"
+	"errors"
+	"io"
+	"testing"
+)
 
 func TestContinues(t *testing.T) {
 	write := func(id ID, body string) Write { return Write{Kind: KindKey, ID: id, Body: []byte(body), Term: 1} }
@@ -45,5 +50,20 @@ func TestContinues(t *testing.T) {
 		if err := tt.next.View().Continues(old); (err == nil) != tt.continues {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestRestoreSharesEqualRecords(t *testing.T) {
+	n := newNode(t)
+	n.commit(Applied, txn(1, key("a", 5)))
+	before := n.View()
+	var snapshot bytes.Buffer
+	if err := errors.Join(before.WriteSnapshot(&snapshot), n.Restore(io.NopCloser(&snapshot))); err != nil {
+		t.Fatal(err)
+	}
+
+	was, _ := before.t.records[KindKey].Get("a")
+	if is, _ := n.View().t.records[KindKey].Get("a"); is == nil || is != was {
+		t.Errorf("got the record at %p, want that at %p", is, was)
 	}
 }

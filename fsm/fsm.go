@@ -197,13 +197,16 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore replaces the state with a snapshot's. Everything is verified before anything is replaced:
 // on an error the state is as before. Subscribers get a Reset.
-func (f *FSM) Restore(r io.ReadCloser) error {
+func (f *FSM) Restore(r io.ReadCloser) error { return f.RestoreBeside(r, f.View()) }
+
+// RestoreBeside is like Restore. The records that the snapshot has in common with the view take no further memory.
+func (f *FSM) RestoreBeside(r io.ReadCloser, shared *View) error {
 	defer r.Close()
 	if err := f.Err(); err != nil {
 		return err
 	}
 	s := newState(f.state.maxMemos)
-	if err := (&restorer{state: s}).read(r); err != nil {
+	if err := (&restorer{state: s, shared: shared}).read(r); err != nil {
 		return err
 	}
 	f.state = s

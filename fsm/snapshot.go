@@ -140,7 +140,8 @@ type restorer struct {
 	*state
 	// visit, if set, receives the records. The state then gets neither records nor scopes.
 	visit     func(Ref, Record) error
-	skipMemos bool // leave the remembered transactions out of the state
+	skipMemos bool  // leave the remembered transactions out of the state
+	shared    *View // if set, equal records are taken from this view
 
 	skippedSum   sum                // sum of the hashes of the elements that were left out
 	skippedMemos []TxnID            // ids of the remembered transactions that were left out
@@ -284,6 +285,11 @@ func (rs *restorer) addRecord(r *decodedRecord) error {
 	if rs.visit != nil {
 		rs.skippedSum.add(r.hash)
 		return rs.visit(r.Ref, r.Record)
+	}
+	if rs.shared != nil {
+		if e, ok := rs.shared.t.records[r.Kind].Get(r.ID); ok && *e == *r.entry {
+			r.entry = e
+		}
 	}
 	rs.records[r.Kind].Load(r.ID, r.entry)
 	rs.addDerivedHashed(r.Kind, r.ID, r.entry, r.hash)
