@@ -18,7 +18,7 @@ type healthWarnings []wire.NodeWarning
 
 // add appends a warning, unless its text is empty or it is already listed.
 func (all *healthWarnings) add(code wire.WarningCode, text string) {
-	w := wire.NodeWarning{Code: code, Text: text}
+	w := wire.NodeWarning{Code: code, Text: strings.ToValidUTF8(text, "?")}
 	if text != "" && !slices.Contains(*all, w) {
 		*all = append(*all, w)
 	}

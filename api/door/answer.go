@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/connlimit"
@@ -93,10 +94,7 @@ func (d *Door) ErrorAt(w http.ResponseWriter, q *http.Request, epoch, index uint
 		}
 	}
 	d.Failed(w, q, e)
-	body, err := json.Marshal(wire.ErrorBody{Error: detail})
-	if err != nil { // Marshal fails only if the message is not valid UTF-8.
-		body = []byte(`{"error":{"code":"` + string(kms.CodeInternal) + `","message":"","request_id":"` + id + `"}}`)
-	}
+	body, _ := json.Marshal(wire.ErrorBody{Error: detail}, AnyText) // It has only strings.
 	d.Write(w, q, Status(e.Code), epoch, index, body)
 }
 
@@ -133,9 +131,13 @@ func retryAfter(e *kms.Error) string {
 	return strconv.FormatInt(max(1, int64((e.RetryAfter+time.Second-1)/time.Second)), 10)
 }
 
+// AnyText replaces invalid UTF-8 instead of failing. It is for messages, which may quote any bytes, and not for data.
+var AnyText = jsontext.AllowInvalidUTF8(true)
+
 // Answer writes v as a JSON response, with the epoch and index of the state that v was read from.
-func (d *Door) Answer(w http.ResponseWriter, q *http.Request, status int, epoch, index uint64, v any) {
-	body, err := json.Marshal(v)
+func (d *Door) Answer(w http.ResponseWriter, q *http.Request, status int, epoch, index uint64, v any,
+	opts ...json.Options) {
+	body, err := json.Marshal(v, opts...)
 	if err != nil {
 		d.Error(w, q, err)
 		return

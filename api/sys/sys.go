@@ -184,7 +184,7 @@ func certificates(q *http.Request) []*x509.Certificate {
 
 func (d *Door) respond(w http.ResponseWriter, q *http.Request, status int, v any) {
 	epoch, index := d.door.Index()
-	d.door.Answer(w, q, status, epoch, index, v)
+	d.door.Answer(w, q, status, epoch, index, v, door.AnyText)
 }
 
 // options serves OPTIONS /, which some load balancers send as their default health check. They read only the status.

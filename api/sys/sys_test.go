@@ -432,3 +432,11 @@ func TestSlowSendersTakeNoPlace(t *testing.T) {
 	close(b.end)
 	slow.Wait()
 }
+
+func TestNoMessageBreaksHealth(t *testing.T) {
+	f := &fake{health: Health{Initialized: true, Reason: "quarantined", Warning: "lacks \xff\x00"}}
+	w := do(f, request("GET", "/v1/sys/health", ""))
+	if w.Code != 503 || !strings.Contains(w.Body.String(), "lacks") {
+		t.Errorf("got %d %s, want 503 with the warning", w.Code, w.Body)
+	}
+}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"fmt"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
@@ -182,15 +183,15 @@ func (n *Node) applyVerdict(q pollRequest, v verdict) {
 // quarantineAdvice tells the operator what to do with the data directory of a node that differs from the others. The
 // advice never destroys the last copy of any data, because the majority may be wrong.
 const quarantineAdvice = "its data directory may hold the only copy of some data: stop the node, move the directory " +
-	"away and keep it. Then start the node to let it join again, and compare the old and new directories with " +
-	"'lockstep operator fsck --compare'. 'lockstep operator snapshot merge' recovers keys that only the old " +
-	"directory has"
+	"away and keep it. Then start the node to let it join again, and recover the keys that only the old directory " +
+	"has with 'lockstep operator snapshot merge DIR'. 'lockstep operator fsck --compare' lists the other " +
+	"differences: repeat any revocations among them"
 
 // quarantine takes this node out of service until the process ends.
 func (n *Node) quarantine(why string) { n.quarantineWith(why, quarantineAdvice) }
 
 func (n *Node) quarantineWith(why, advice string) {
-	why += "; " + advice
+	why = strings.ToValidUTF8(why, "?") + "; " + advice // Other nodes reject a report with invalid text.
 	if n.quarantineReason.CompareAndSwap(nil, &why) {
 		n.log.Error("this node is quarantined", "reason", why)
 		n.emit(Event{Name: EventQuarantined, Reason: why})
