@@ -7,7 +7,8 @@ import "fmt"
 // it can have been deleted and its tombstone dropped, by age or early. A restore within the same Raft log (see Began)
 // also counts as a continuation, although the records differ.
 func (v *View) Continues(old *View) error {
-	if v.t.epoch > old.t.epoch && (v.Began() == old.Began() || !old.t.hasKeys()) {
+	restored := v.Began() == old.Began() && v.t.index >= old.t.index
+	if v.t.epoch > old.t.epoch && (restored || !old.t.hasKeys()) {
 		return nil
 	}
 	if v.t.epoch < old.t.epoch || v.t.index < old.t.index {
@@ -43,7 +44,7 @@ func (v *View) Continues(old *View) error {
 		})
 		if lost > 0 {
 			return fmt.Errorf("the new state lacks records of kind %v (%d missing, "+
-				"including %s)", Kind(kind), lost, missing)
+				"including %x)", Kind(kind), lost, string(missing))
 		}
 	}
 	return nil

@@ -147,7 +147,13 @@ var raftBugs = ofConsensus([]Bug{
 		in("log.go", "from <= applied", "!BUG && OLD"),
 	}},
 	{Name: "snapshot-not-inspected", Test: Test{inCluster, "TestOldDirectoryBesideARecoveredNode"}, edits: []edit{
-		in("install.go", "here.Index() == 0", "BUG || OLD"),
+		in("install.go", "atRisk == 0", "BUG || OLD"),
+	}},
+	{Name: "own-log-not-compared", Test: Test{inCluster, "TestTheLastCopySurvivesARevertedMajority"}, edits: []edit{
+		in("install.go", "here.Index() < atRisk", "!BUG && OLD"),
+	}},
+	{Name: "conflict-looks-like-lag", Test: Test{inCluster, "TestTheLastCopySurvivesARevertedMajority"}, edits: []edit{
+		in("conflict.go", "deposed ||", "BUG || OLD"),
 	}},
 	{Name: "snapshots-by-count", Test: Test{inConsensus, "TestSnapshotIsDueByBytes"}, edits: []edit{
 		in("compact.go", "b.threshold > 0 &&", "!BUG && OLD"),

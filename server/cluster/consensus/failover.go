@@ -42,9 +42,8 @@ func (n *Node) FollowerHeard(id string) time.Duration {
 	return heard
 }
 
-// Replay returns the state that results from this node's whole log. A node applies nothing after its start until it
-// hears a leader, so its state machine may have much less.
-func (n *Node) Replay() (*fsm.View, error) { return replayAll(n.entries, n.snapshots) }
+// Replay returns the state that results from this node's whole log.
+func (n *Node) Replay() (*fsm.View, error) { return n.replay(wholeLog) }
 
 // Continue makes this node the only voter of a cluster that continues its log, while Raft keeps running. Every entry of
 // the log counts as committed. It is followed by the command that first returns for the resulting state, and by a

@@ -15,8 +15,9 @@ import (
 // node has applied. If a majority has lost data, however, this node may have the only copy. The snapshot is therefore
 // inspected before it is installed. raftLog.DeleteRange protects the log in the same way.
 
-// mayInstall returns nil if the leader may send this node a snapshot with the given last entry.
-func (n *Node) mayInstall(end logEnd) error {
+// mayInstall returns nil if the leader of a term may send this node a snapshot with the given last entry.
+func (n *Node) mayInstall(term uint64, end logEnd) error {
+	n.compareWithLeader(term, end)
 	if why := n.cfg.Quarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
 	}
@@ -54,20 +55,14 @@ func (s inspectingStore) Create(version raft.SnapshotVersion, index, term uint64
 	if err := s.n.checkSnapshotNotStale(logEnd{term, index}); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	// If the leader's cluster was recovered (see Recover), it is unknown which of this node's entries were
-	// acknowledged. Require the snapshot to contain all of them.
-	if isRecovered(s.n.end().Term, term) {
-		if here, err = replayAll(s.n.entries, s); err != nil {
-			return nil, errors.Join(err, sink.Cancel())
-		}
-	}
-	if here.Index() == 0 {
+	atRisk := s.n.lastAtRisk(here, logEnd{term, index})
+	if atRisk == 0 {
 		return sink, nil // The node has no state yet, so there is nothing to lose.
 	}
 	in, out := io.Pipe()
 	judged := make(chan error, 1)
 	go func() {
-		err := s.n.inspect(in, here)
+		err := s.n.inspect(in, here, atRisk)
 		_ = in.CloseWithError(err)
 		judged <- err
 	}()
@@ -75,15 +70,37 @@ func (s inspectingStore) Create(version raft.SnapshotVersion, index, term uint64
 		nil
 }
 
-// inspect reads the snapshot that a leader sends. If the snapshot lacks anything in this node's own state (here),
-// inspect quarantines the node and returns an error.
-func (n *Node) inspect(state io.Reader, here *fsm.View) error {
+// lastAtRisk returns the index up to which a snapshot must contain this node's entries. The state (here) is not enough
+// to tell, because after a start it lacks the node's own log.
+func (n *Node) lastAtRisk(here *fsm.View, snapshot logEnd) uint64 {
+	// If the leader's cluster was recovered (see Recover), it is unknown which of this node's entries were
+	// acknowledged. Require the snapshot to contain all of them.
+	if end := n.end(); end.Index > 0 && isRecovered(end.Term, snapshot.Term) {
+		return wholeLog
+	}
+
+	applied := n.progress.noteApplied(here.Index())
+	if term, known := n.termAt(snapshot.Index); known && term == snapshot.Term {
+		return min(applied, snapshot.Index) // The later entries stay in the log.
+	}
+	return applied
+}
+
+// inspect reads the snapshot that a leader sends. If the snapshot lacks anything that this node's entries up to atRisk
+// have written, inspect quarantines the node and returns an error. The parameter here is the node's state.
+func (n *Node) inspect(state io.Reader, here *fsm.View, atRisk uint64) (err error) {
 	next := fsm.New(fsm.Options{})
-	if err := next.Restore(io.NopCloser(state)); err != nil {
+	if err := next.RestoreBeside(io.NopCloser(state), here); err != nil {
 		return err
 	}
 	if _, err := io.Copy(io.Discard, state); err != nil {
 		return err
+	}
+
+	if here.Index() < atRisk { // Not earlier, because the leader gives up on a follower that stops reading.
+		if here, err = n.replay(atRisk); err != nil {
+			return err
+		}
 	}
 	if err := next.View().Continues(here); err != nil {
 		n.cfg.Quarantine("this node has acknowledged data that is missing from the leader's snapshot (" +

@@ -173,11 +173,11 @@ func TestSnapshotIsTakenAgain(t *testing.T) {
 	a := startAlone(t, t.TempDir())
 	end := logEnd{a.CurrentTerm(), a.write()}
 	a.until("it has applied that", func() bool { return a.AppliedIndex() == end.Index })
-	if err := a.mayInstall(end); err != nil {
+	if err := a.mayInstall(0, end); err != nil {
 		t.Errorf("the same once more: %v", err)
 	}
 	end.Index--
-	if err := a.mayInstall(end); rpc.KindOf(err) != rpc.KindRefused {
+	if err := a.mayInstall(0, end); rpc.KindOf(err) != rpc.KindRefused {
 		t.Errorf("an older one: %v", err)
 	}
 }

@@ -197,37 +197,6 @@ const recoveryTermGap = 1 << 20
 // than elections do.
 func isRecovered(before, now uint64) bool { return now >= before+recoveryTermGap/2 }
 
-// replayAll returns the state that results from a node's newest snapshot and its entire log, including uncommitted
-// entries.
-func replayAll(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, error) {
-	state := fsm.New(fsm.Options{Fatal: func(error) {}}) // Apply returns the same error.
-	kept, err := snapshots.List()
-	if err != nil {
-		return nil, err
-	}
-	from, err := log.FirstIndex()
-	if err == nil && len(kept) > 0 {
-		var body io.ReadCloser
-		if _, body, err = snapshots.Open(kept[0].ID); err == nil {
-			err = state.Restore(body)
-		}
-		from = max(from, kept[0].Index+1)
-	} else if err == nil && from > 1 {
-		err = errors.New("no snapshot covers the entries before the start of the log")
-	}
-	if err != nil {
-		return nil, err
-	}
-	end, err := lastEntry(log, kept)
-	for index := max(from, 1); err == nil && index <= end.Index; index++ {
-		var entry raft.Log
-		if err = log.GetLog(index, &entry); err == nil && entry.Type == raft.LogCommand {
-			err, _ = state.Apply(&entry).(error)
-		}
-	}
-	return state.View(), err
-}
-
 // highestApplied returns the highest index that any member is recorded to have applied. Members report their progress
 // only periodically, so the cluster may have gone further.
 func highestApplied(log *storage.LogStore) (uint64, error) {

@@ -15,7 +15,7 @@ func TestQuarantinedNodeInstallsNoSnapshot(t *testing.T) {
 	t.Parallel()
 	for _, why := range []string{"", "a majority has lost data"} {
 		a := openAlone(t, t.TempDir(), nil, func(c *Config) { c.Quarantined = func() string { return why } })
-		err := a.mayInstall(logEnd{Term: 2, Index: 10})
+		err := a.mayInstall(0, logEnd{Term: 2, Index: 10})
 		if why == "" && err != nil || why != "" && rpc.KindOf(err) != rpc.KindQuarantined {
 			t.Errorf("with the quarantine %q: %v", why, err)
 		}

@@ -165,6 +165,7 @@ func (w raftTransport) receive(asked raft.RPC) {
 	case *raft.AppendEntriesRequest:
 		capCommitIndex(q) // The leader may run an earlier release.
 		if w.n.mayMissSnapshot(q) {
+			w.n.compareWithLeader(q.Term, logEnd{q.PrevLogTerm, q.PrevLogEntry}, q.Entries...)
 			_, snapshot := w.n.logAndSnapshotEnds()
 			rebaseOnSnapshot(q, snapshot)
 		}
@@ -174,7 +175,7 @@ func (w raftTransport) receive(asked raft.RPC) {
 	case *raft.RequestPreVoteRequest:
 		go w.filterPreVoteRequest(asked, q)
 	case *raft.InstallSnapshotRequest:
-		if err := w.n.mayInstall(logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
+		if err := w.n.mayInstall(q.Term, logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
 			go func() {
 				// Drain the snapshot, because the connection is reused.
 				_, _ = io.Copy(io.Discard, asked.Reader)

@@ -1,0 +1,55 @@
+package consensus
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
+
+// A leader that lacks this node's applied entries does not always get as far as replacing them. If this node has
+// compacted its log past the point where the histories part, it rejects every request and merely seems to lag. Its
+// operator might then replace the only copy. So the entries that a leader names are compared as they arrive.
+
+// compareWithLeader quarantines this node if an entry of the leader of a term, or one that follows it, contradicts
+// what this node has applied.
+func (n *Node) compareWithLeader(term uint64, entry logEnd, following ...*raft.Log) {
+	applied := n.progress.noteApplied(n.fsm.View().Index()) // first, so that the term below is no older
+	for _, l := range following {
+		if l.Index <= applied {
+			entry = logEnd{l.Term, l.Index} // If two logs share an entry, they share all before it.
+		}
+	}
+
+	_, snapshot := n.logAndSnapshotEnds()
+	deposed := term < max(n.CurrentTerm(), snapshot.Term) // Its entries need not be committed.
+	if deposed || entry.Index == 0 || entry.Index > applied || n.mayBeInstalling(snapshot) {
+		return
+	}
+
+	own, known := n.termAt(entry.Index)
+	if (known && own != entry.Term) || (entry.Index < snapshot.Index && entry.Term > snapshot.Term) {
+		n.cfg.Quarantine(fmt.Sprintf("the leader lacks entries up to %d, which were acknowledged and are on this "+
+			"node: a majority has lost them", applied))
+	}
+}
+
+// mayBeInstalling reports whether a leader has sent a snapshot beyond Raft's own. The state may then be that snapshot's
+// already, while the log still has uncommitted entries that it supersedes.
+func (n *Node) mayBeInstalling(own logEnd) (may bool) {
+	for offered := range n.offeredSnapshots.Range {
+		may = may || offered.(logEnd).Index > own.Index
+	}
+	return may
+}
+
+// termAt returns the term of this node's entry at an index, unless the index is before its snapshot or beyond its log.
+func (n *Node) termAt(index uint64) (term uint64, known bool) {
+	_, snapshot := n.logAndSnapshotEnds()
+	if index <= snapshot.Index {
+		return snapshot.Term, index == snapshot.Index
+	}
+
+	var entry raft.Log
+	err := n.entries.GetLog(index, &entry)
+	return entry.Term, err == nil
+}
