@@ -116,10 +116,33 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (f
 	}
 	p := newPending(t, wire)
 	p.membership = membership
+	epoch := pr.cfg.FSM.View().Epoch()
 	if err := pr.queue.push(false, p); err != nil {
 		return fsm.Outcome{}, err
 	}
-	return pr.awaitOutcome(ctx, p)
+
+	o, err := pr.awaitOutcome(ctx, p)
+	if err == nil && p.maybeLogged.Load() && !pr.settlesAllAttempts(ctx, o, epoch) {
+		return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was sent again, and the cluster no "+
+			"longer knows whether the first attempt was applied")
+	}
+	return o, err
+}
+
+// settlesAllAttempts reports whether the outcome of the last attempt also holds for the earlier ones, which began in
+// the given epoch. Only a state that would remember an applied attempt can deny it. The retry memory expires, a restore
+// empties it, and a failover loses its end.
+func (pr *Proposer) settlesAllAttempts(ctx context.Context, o fsm.Outcome, epoch uint64) bool {
+	switch o.Status {
+	case fsm.Applied, fsm.Repeated, fsm.Mismatch:
+		return true
+	case fsm.Stale:
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, pr.cfg.Timeout)
+	defer cancel()
+	return pr.cfg.FSM.Wait(ctx, o.Index) == nil && pr.cfg.FSM.View().Epoch() == epoch
 }
 
 // awaitOutcome waits until p is done or times out.

@@ -1,8 +1,11 @@
 package propose
 
 import (
+	"context"
 	"testing"
+	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -27,5 +30,42 @@ func TestNewLeaderDoesNotForwardToItself(t *testing.T) {
 	}
 	if pr.send() || !pr.queue.hasItems() {
 		t.Error("the transaction has left the queue")
+	}
+}
+
+// The first attempt is lost on its way back, and the second one is refused.
+func TestOnlyAStateThatWouldRememberDeniesAnAttempt(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost, newEpoch bool
+		status         fsm.Status
+		unknown        bool
+	}{
+		"after an election":             {lost: true, status: fsm.Conflict},
+		"after a restore":               {lost: true, newEpoch: true, status: fsm.Conflict, unknown: true},
+		"after the memory has expired":  {lost: true, status: fsm.Stale, unknown: true},
+		"remembered":                    {lost: true, newEpoch: true, status: fsm.Repeated},
+		"sent once, to a restored node": {newEpoch: true, status: fsm.Conflict},
+	} {
+		state := fsm.New(fsm.Options{})
+		pr := New(t.Context(), Config{Name: "a", FSM: state, Timeout: time.Minute,
+			Boot: func() time.Duration { return time.Hour }, CheckCanPropose: func() error { return nil },
+			Leader: func() string { return "b" }, LeaderClock: func() func() int64 { return nil },
+			Forward: func(context.Context, string, [][]byte) ([]Result, error) {
+				if c.lost {
+					c.lost = false
+					return []Result{{Kind: rpc.KindOutcomeUnknown}}, nil
+				}
+				if c.newEpoch {
+					state.BeginEpoch(fsm.NextEpoch(1<<40, 0, fsm.FirstEpoch))
+				}
+				return []Result{{Status: c.status}}, nil
+			}})
+		go pr.Run()
+
+		write := fsm.Write{Kind: fsm.KindSetting, ID: "s", Revision: 1, Term: 1, Body: []byte{0}}
+		o, err := pr.Propose(t.Context(), &fsm.Txn{ID: fsm.TxnID{1}, Event: "test", Writes: []fsm.Write{write}}, false)
+		if (rpc.KindOf(err) == rpc.KindOutcomeUnknown) != c.unknown || (!c.unknown && o.Status != c.status) {
+			t.Errorf("%s: got %+v, %v; want an unknown outcome: %t", name, o, err, c.unknown)
+		}
 	}
 }
