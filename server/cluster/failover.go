@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -220,14 +221,13 @@ func (n *Node) failOver(ctx context.Context, site string, survivors []surveyRepo
 			survivors[0].Name)
 	}
 	q.Epoch = fsm.NextEpoch(n.clock.Wall().UnixMilli(), rand.Uint32(), q.Epoch+uint64(rand.Uint32N(1<<16)))
-	for i, err := range forEach(survivors, func(r surveyReport) error {
+	// A pledge holds off other failovers. All ask in the same order, so that they cannot hold off each other.
+	byName := func(a, b surveyReport) int { return cmp.Compare(a.Name, b.Name) }
+	for _, r := range slices.SortedFunc(slices.Values(survivors), byName) {
 		pledge := pledgeRequest{Epoch: q.Epoch, NodeID: r.NodeID, Began: r.Began, Log: r.Log}
-		_, err := callOrRun(ctx, n, r.Name, methodPledge, pledge, n.servePledge)
-		return err
-	}) {
-		if err != nil {
+		if _, err := callOrRun(ctx, n, r.Name, methodPledge, pledge, n.servePledge); err != nil {
 			return 0, rpc.Errorf(rpc.KindNoQuorum, "node %s did not agree to the failover (%v). This command changed "+
-				"nothing; run it again", survivors[i].Name, err)
+				"nothing; run it again", r.Name, err)
 		}
 	}
 	// A success closes the connection that carries the call, so only a response with an error says anything.
@@ -259,7 +259,18 @@ func (n *Node) lacksVotes(voters []string) bool {
 	})
 }
 
-// servePledge agrees to a failover. A pledge has no effect until another node announces the epoch.
+// silence returns the time since this node has heard a leader, or has taken a step in a failover. A failover thus gets
+// as long as an election to produce a leader, before another may begin.
+func (n *Node) silence() time.Duration {
+	if at := n.failoverStepAt.Load(); at != 0 {
+		return max(0, min(n.raft.LeaderSilence(), n.clock.Boot()-time.Duration(at)))
+	}
+	return n.raft.LeaderSilence()
+}
+
+func (n *Node) noteFailoverStep() { n.failoverStepAt.Store(int64(n.clock.Boot())) }
+
+// servePledge agrees to a failover. The node stays in its epoch until another node announces the new one.
 func (n *Node) servePledge(ctx context.Context, q pledgeRequest) (empty, error) {
 	if err := n.failoverLock.Acquire(ctx, 1); err != nil {
 		return empty{}, err
@@ -267,10 +278,12 @@ func (n *Node) servePledge(ctx context.Context, q pledgeRequest) (empty, error) 
 	defer n.failoverLock.Release(1)
 	began, _ := n.id.cfg.Dir.Epochs()
 	if q.NodeID != n.nodeID || q.Began != began || q.Log.LastIndex != n.raft.Position().LastIndex ||
-		!n.isQuiet(n.raft.LeaderSilence()) {
+		!n.isQuiet(n.silence()) {
 		return empty{}, rpc.Errorf(rpc.KindRefused, "that node is in contact with a leader, or knows of "+
 			"another failover")
 	}
+
+	defer n.noteFailoverStep()
 	return empty{}, n.id.cfg.Dir.Pledge(q.Epoch)
 }
 
@@ -292,6 +305,8 @@ func (n *Node) serveFailover(ctx context.Context, q epochRequest) (empty, error)
 		ids = append(ids, string(s.ID))
 	}
 	n.survivorIDs.Store(&ids)
+	n.failoverStepAt.Store(math.MaxInt64) // This step lasts as long as the log takes to apply.
+	defer n.noteFailoverStep()
 	err := n.raft.Continue(n.ctx, q.Term, q.Survivors, func(v *fsm.View) ([]byte, error) {
 		if v.Epoch() >= q.Epoch {
 			return nil, errors.New("the failover cannot continue, because the Raft log ended with a restore")
@@ -309,6 +324,7 @@ func (n *Node) serveFailover(ctx context.Context, q epochRequest) (empty, error)
 func (n *Node) enterPledged(epoch uint64) (bool, error) {
 	entered, err := n.id.cfg.Dir.EnterPledged(epoch)
 	if entered {
+		n.noteFailoverStep()
 		n.transport.Reconnect()
 		n.log.Warn("this node takes part in a failover", "epoch", epoch)
 		n.emit(Event{Name: EventFailover})

@@ -139,6 +139,31 @@ func TestFailoverOfRestartedNodes(t *testing.T) {
 	})
 }
 
+// A command has all its pledges, and its first survivor is closing its connections, so that a second survey misses it.
+func TestAFailoverUnderWayHoldsOffAnother(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.kill(siteA...)
+		asked := c.nodes[siteB[1]].r
+		all, err := asked.surveyUntilQuiet(c.t.Context(), asked.fsm.View())
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		survivors := survivorsOf(all)
+		for _, r := range survivors {
+			first := pledgeRequest{Epoch: 1 << 40, NodeID: r.NodeID, Began: r.Began, Log: r.Log}
+			if _, err := c.nodes[r.Name].r.servePledge(c.t.Context(), first); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+
+		others := slices.DeleteFunc(survivors, func(r surveyReport) bool { return r.Name == siteB[0] })
+		if _, err := asked.failOver(c.t.Context(), "b", others, siteB[1:]); err == nil {
+			c.t.Fatal("got a second epoch, want a refusal")
+		}
+		c.mustFailOver(siteB[1], "b") // The first command never goes on.
+	})
+}
+
 func TestFailoversAtTheSameTime(t *testing.T) {
 	withTwoSites(t, func(c *simCluster) {
 		c.kill(siteA...)

@@ -52,12 +52,13 @@ type Node struct {
 	allMembers, presentMembers *audience // whom AwaitAll and AwaitPresent wait for
 	memberCache                membership.Cache
 
-	failoverLock *semaphore.Weighted         // held while this node pledges to a failover, or begins one
-	replays      *rpc.Coalescer[*fsm.View]   // runs replayLog for concurrent callers
-	replayed     atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
-	survivorIDs  atomic.Pointer[[]string]    // the survivors of the failover that this process began
-	offeredTerm  atomic.Uint64               // see leftBehindTerm
-	siteMissed   atomic.Bool                 // pollAnswer.MissesSite of the last poll
+	failoverLock   *semaphore.Weighted         // held while this node pledges to a failover, or begins one
+	failoverStepAt atomic.Int64                // Clock.Boot of this node's last step in a failover, or 0
+	replays        *rpc.Coalescer[*fsm.View]   // runs replayLog for concurrent callers
+	replayed       atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
+	survivorIDs    atomic.Pointer[[]string]    // the survivors of the failover that this process began
+	offeredTerm    atomic.Uint64               // see leftBehindTerm
+	siteMissed     atomic.Bool                 // pollAnswer.MissesSite of the last poll
 
 	lease          *lease.Lease
 	confirmedAt    atomic.Int64 // Clock.Boot at which the leader last confirmed the state machine; 0 if never

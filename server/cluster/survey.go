@@ -23,7 +23,7 @@ type surveyReport struct {
 	NodeID  string             `cbor:"2,keyasint"`
 	Site    string             `cbor:"3,keyasint"`
 	Leader  string             `cbor:"4,keyasint"` // the leader that the node knows of, or ""
-	Silence time.Duration      `cbor:"5,keyasint"` // time since it heard a leader
+	Silence time.Duration      `cbor:"5,keyasint"` // see Node.silence
 	Log     consensus.Position `cbor:"6,keyasint"`
 	Began   uint64             `cbor:"7,keyasint"` // the epoch of its log
 	Epoch   uint64             `cbor:"8,keyasint"` // the latest epoch of its state and its pledges
@@ -61,7 +61,7 @@ func (n *Node) surveyReport(ctx context.Context) surveyReport {
 	defer cancel()
 	v, err := n.LoggedState(ctx)
 	r := surveyReport{NodeID: n.nodeID, Site: n.id.cfg.Site, Leader: n.raft.LeaderName(),
-		Silence: n.raft.LeaderSilence(), Log: n.raft.Position(), Servers: n.raft.Servers(), Doubt: n.raft.Doubt(),
+		Silence: n.silence(), Log: n.raft.Position(), Servers: n.raft.Servers(), Doubt: n.raft.Doubt(),
 		Sealed: n.cfg.Opened.Sealed(), Replaying: isContextError(err), KeepsVotes: true}
 	removed := n.Removed()
 	if err = cmp.Or(n.checkCanPropose(), removed, err); err != nil {
