@@ -313,8 +313,8 @@ func openDirectory(t *testing.T, release int, archive string) {
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
-	// The other history has at most the snapshot that ends a discard, without the log before it.
-	if sameDigests(t, readState(t, n.DataDir())) == 0 && filepath.Base(archive) == "snapshot.tar.gz" {
+	onlyDiscarded := release >= 6 && filepath.Base(archive) == "log.tar.gz" // It has one snapshot, and no log before it.
+	if then := readState(t, n.DataDir()); sameDigests(t, then) == 0 && len(then.snapshots) > 0 && !onlyDiscarded {
 		t.Error("no digest of then could be compared")
 	}
 
