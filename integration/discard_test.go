@@ -185,6 +185,8 @@ func TestDeletedKeysAreUnrecoverable(t *testing.T) {
 				c.Backup = config.Backup{Schedule: 24 * time.Hour, To: backups}
 			})
 			deleted, cluster := r.deleteKeys(s, backups)
+			freed := t.TempDir() // A link keeps the blocks that the node frees when it rewrites its log.
+			check(t, os.Link(filepath.Join(r.c.Nodes[0].DataDir(), "raft", "raft.db"), filepath.Join(freed, "log")))
 			status := r.discardByThePage(want == 0)
 			live, _ := r.materialsIn(filepath.Join(backups, "at-once.backup"))
 			if want == 0 {
@@ -211,6 +213,16 @@ func TestDeletedKeysAreUnrecoverable(t *testing.T) {
 				t.Errorf("the new shares recover %d of %d live keys", got, len(live))
 			}
 			r.decrypts()
+
+			if want == 0 {
+				if got := recoverable(t, []string{freed}, cluster, s.Shares, deleted); got != len(deleted) {
+					t.Errorf("the discard's shares recover %d keys from free blocks, want all, as the page says", got)
+				}
+				r.discardByThePage(false)
+				if got := recoverable(t, append(everywhere, freed), cluster, s.Shares, deleted); got != 0 {
+					t.Errorf("the shares of the second rekey recover %d deleted keys, want none", got)
+				}
+			}
 		})
 	}
 }

@@ -185,10 +185,11 @@ The old shares can always decrypt older backups and copies of data directories. 
 keep those backups and copies. If any nodes missed a failover, also keep the old shares until you have merged the data
 from those nodes. Then destroy the old shares.
 
-Use --discard-old-keyring after a leak, or to make deleted keys unrecoverable. It ends every session and token at once,
-including your own. The cluster then re-encrypts its records, drops the old keyring, and rewrites each node's snapshots
-and log. Backups wait for up to an hour until the old keyring is dropped. 'lockstep operator rekey status' shows the
-progress. Without the flag, sessions stay valid, and the new shares also decrypt the old keyring for up to a week.`,
+Use --discard-old-keyring after a leak. To make deleted keys unrecoverable, follow it with an ordinary rekey
+(docs/operations/backups.md). The flag ends every session and token at once, including your own. The cluster then
+re-encrypts its records, drops the old keyring, and rewrites each node's snapshots and log. Backups wait for up to
+an hour until the old keyring is dropped. 'lockstep operator rekey status' shows the progress. Without the flag,
+sessions stay valid, and the new shares also decrypt the old keyring for up to a week.`,
 		Example: `  lockstep operator rekey finish
   lockstep operator rekey finish --discard-old-keyring < new-shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
