@@ -171,8 +171,8 @@ var Advice = map[string]string{
 	"schedule_held": "review the keys that are pending deletion, and cancel each deletion that you no longer want: " +
 		"'lockstep key cancel-deletion KEY'. Then run the command above",
 	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",
-	"not_restored": "the backup destination (backup.to) already has backups. To restore their keys: 'lockstep " +
-		"operator snapshot restore FILE --unseal'. A new cluster needs its own backup.to",
+	"not_restored": "the backup destination (backup.to) already has backups, so " + checkVolumes + ". Only if the " +
+		"disks are lost: 'lockstep operator snapshot restore FILE --unseal'. A new cluster needs its own backup.to",
 
 	"unseal_fails": "check the node's log and its auto_unseal provider; you can still unseal the node with key shares",
 	"unseal_cycle": "use a different auto_unseal provider for one of the two clusters, or keep the key shares " +
@@ -186,7 +186,7 @@ var Advice = map[string]string{
 
 	"not_initialized": "another node may have the cluster's data. Start all nodes in the peers setting, and list " +
 		"them all in --addr: an empty node joins automatically. If all disks are lost, see docs/operations/recovery.md",
-	"all_empty": "if these nodes lost their disks, do not initialize them: run " +
+	"all_empty": checkVolumes + ". If these nodes lost their disks, do not initialize them: run " +
 		"'lockstep operator snapshot restore FILE --unseal' (docs/operations/recovery.md). Only if this is a new " +
 		"cluster: 'lockstep operator init'",
 	"seal_config":   "keep every data directory; the node's log says what is wrong with the seal configuration",
@@ -219,3 +219,6 @@ var Advice = map[string]string{
 	"bearing": "restore the other nodes, or add nodes until there are three or five voters: " +
 		"'lockstep operator allow NAME'. To make a standby a voter, run 'lockstep operator promote NAME'",
 }
+
+const checkVolumes = "first check that each node has its original data_dir, with its volume mounted: " +
+	"a backup lacks the newest keys"

@@ -66,6 +66,14 @@ func TestRestoreAndInitNeedProofThatNoNodeHasData(t *testing.T) {
 	}
 }
 
+func TestEmptyNodesAreCheckedBeforeARestore(t *testing.T) {
+	for _, check := range []string{"all_empty", "not_restored"} {
+		if before, _, _ := strings.Cut(Advice[check], "snapshot restore"); !strings.Contains(before, "volume mounted") {
+			t.Errorf("got %q, want the advice to check the volumes first", Advice[check])
+		}
+	}
+}
+
 func TestAnIncidentIsOneCause(t *testing.T) {
 	bc := []string{"b", "c"}
 	failover := &kms.Site{Name: "-", LeftBehind: bc, Unfenced: bc, Unmerged: bc}

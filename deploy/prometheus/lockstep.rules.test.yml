@@ -26,6 +26,30 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 3m
         exp_samples: []
+  - name: LockstepClusterEmpty fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x40'
+      - series: 'lockstep_initialized{job="lockstep",instance="a"}'
+        values: '0x40'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 31m
+        exp_samples:
+          - labels: '{alertname="LockstepClusterEmpty"}'
+            value: 1
+  - name: LockstepClusterEmpty is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x40'
+      - series: 'lockstep_initialized{job="lockstep",instance="a"}'
+        values: '0x25 1x15'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 31m
+        exp_samples: []
   - name: LockstepNotWatched fires
     interval: 15s
     input_series:

@@ -38,6 +38,14 @@ groups:
           summary: "{{ $labels.instance }} is sealed"
           description: "The node has been sealed for 5 minutes. It cannot serve requests."
           runbook: "Check whether the node restarted, and search the audit log for NodeSealed and Seal events. Then run 'lockstep operator unseal --cluster'."
+      - alert: LockstepClusterEmpty
+        expr: max by (job) (lockstep_initialized) == 0
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} is initialized"
+          description: "Every node that responds has had an empty data directory for 30 minutes. The cluster cannot serve requests."
+          runbook: "If this cluster has had keys, check that each node's data volume is mounted before you restore a backup, which lacks the newest keys. Then run 'lockstep doctor'."
       - alert: LockstepCannotUnseal
         expr: lockstep_auto_unseal_ready == 0 and on (job, instance) lockstep_sealed == 0
         for: 30m
