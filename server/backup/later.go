@@ -22,7 +22,7 @@ const (
 // state that would show what the restore omits.
 func (s *Schedule) noteLater(ctx context.Context, restored *archive.Manifest) []string {
 	if s == nil {
-		return nil
+		return []string{"Could not check for a later backup, because the node has no backup.to."}
 	}
 	ctx, cancel := context.WithTimeout(ctx, laterSearchTime)
 	defer cancel()
@@ -44,7 +44,7 @@ func (s *Schedule) noteUnchecked(ctx context.Context, err error) []string {
 // findLater returns notes on the later backups of each epoch.
 func (s *Schedule) findLater(ctx context.Context, restored *archive.Manifest) (notes []string) {
 	files, err := s.Store.List(ctx)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return s.noteUnchecked(ctx, err)
 	}
 	cluster := hex.EncodeToString(restored.ClusterID[:])

@@ -64,7 +64,7 @@ func TestRestoreToEmptyNodesNamesALaterBackup(t *testing.T) {
 			t.Errorf("%s: the notes are %q, want %q", when, got, want)
 		}
 	}
-	notes("without a directory", w.saved, "")
+	notes("without a directory", w.saved, "does not exist")
 	other.node.CreateKey(other.Root)
 	schedule(other, 9)
 	notes("with another cluster's backup", w.saved, "")
