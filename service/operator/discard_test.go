@@ -4,6 +4,7 @@ import (
 	"errors"
 	"reflect"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -189,4 +190,27 @@ func TestOverdueDiscardAllowsAnotherRekey(t *testing.T) {
 	if c.status(t).Discard.Overdue {
 		t.Error("it is still overdue")
 	}
+}
+
+func TestDiscardLeavesHalfOfTheTimeToOtherWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newDiscarding(t)
+		for range 70 {
+			c.CreateKey(c.Alice)
+		}
+		c.Must(t, c.Root, kms.OpRekeyFinish, discardWith(c.begin(t, false)))
+		const commit = 200 * time.Millisecond
+		var busy time.Duration
+		c.SetFaults(servicetest.Faults{Propose: func(*fsm.Txn) error {
+			busy += commit
+			<-time.After(commit)
+			return nil
+		}})
+
+		began := time.Now()
+		servicetest.Want(t, "reseal", c.Reseal(t.Context()), "")
+		if got, want := time.Since(began), 2*busy-commit; got != want || busy < 3*commit {
+			t.Errorf("got %v for %v of commits, want %v", got, busy, want)
+		}
+	})
 }

@@ -25,7 +25,9 @@ const (
 	// resealTimeDivisor limits re-encryption to one tenth of the time: each transaction is followed by a pause of at
 	// least nine times its duration.
 	resealTimeDivisor = 10
-	maxResealRun      = 45 * time.Second // limit on one call of Reseal, which delays other scheduled work
+	// discardTimeDivisor replaces it while a keyring is discarded, because backups wait for that.
+	discardTimeDivisor = 2
+	maxResealRun       = 45 * time.Second // limit on one call of Reseal, which delays other scheduled work
 )
 
 // Reseal re-encrypts the records that still use the keys from before a rekey. Once no record needs those keys, it
@@ -44,6 +46,11 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 	if _, old := v.SealedRecords(); old == 0 {
 		return retireTerms(ctx, s)
 	}
+	divisor := time.Duration(resealTimeDivisor)
+	if v.Discard().Pending() {
+		divisor = discardTimeDivisor
+	}
+
 	var broken []fsm.Ref
 	done, begun := 0, time.Now()
 	for part := (catalog.Resealed{}); ; {
@@ -59,7 +66,7 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 			break
 		}
 		select {
-		case <-time.After(max((resealTimeDivisor-1)*time.Since(started),
+		case <-time.After(max((divisor-1)*time.Since(started),
 			time.Duration(len(part.Writes))*time.Second/maxResealRate)):
 		case <-ctx.Done():
 			return ctx.Err()
