@@ -313,7 +313,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
-	onlyDiscarded := release >= 6 && filepath.Base(archive) == "log.tar.gz" // It has one snapshot, and no log before it.
+	onlyDiscarded := release >= 6 && filepath.Base(archive) == "log.tar.gz" // one snapshot, and no log before it
 	if then := readState(t, n.DataDir()); sameDigests(t, then) == 0 && len(then.snapshots) > 0 && !onlyDiscarded {
 		t.Error("no digest of then could be compared")
 	}

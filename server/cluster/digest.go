@@ -183,9 +183,9 @@ func (n *Node) applyVerdict(q pollRequest, v verdict) {
 // quarantineAdvice tells the operator what to do with the data directory of a node that differs from the others. The
 // advice never destroys the last copy of any data, because the majority may be wrong.
 const quarantineAdvice = "its data directory may hold the only copy of some data: stop the node, move the directory " +
-	"away and keep it. Then start the node to let it join again, and recover the keys that only the old directory " +
-	"has with 'lockstep operator snapshot merge DIR'. 'lockstep operator fsck --compare' lists the other " +
-	"differences: repeat any revocations among them"
+	"away and keep it. Never restart the node with that directory. Start it with an empty one to let it join again, " +
+	"and recover the keys that only the old directory has with 'lockstep operator snapshot merge DIR'. 'lockstep " +
+	"operator fsck --compare' lists the other differences: repeat any revocations among them"
 
 // quarantine takes this node out of service until the process ends.
 func (n *Node) quarantine(why string) { n.quarantineWith(why, quarantineAdvice) }

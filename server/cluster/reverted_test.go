@@ -17,6 +17,7 @@ import (
 
 // revert is a history in which two of three machines return to images, while the third has the only copy of ten writes.
 type revert struct {
+	imagesCompact bool // the images have a snapshot
 	thirdCompacts bool // the third node has taken a snapshot of the lost writes
 	writesBefore  int  // of the reverted majority, before its snapshots; 0 if it takes none
 	writesAfter   int
@@ -31,6 +32,7 @@ func TestTheLastCopySurvivesARevertedMajority(t *testing.T) {
 		"a quarantined node restarts":              {writesBefore: 30, seenFirst: true},
 		"both have compacted":                      {thirdCompacts: true, writesBefore: 30},
 		"only the third has compacted":             {thirdCompacts: true, writesAfter: 30},
+		"the leader's snapshot is older":           {imagesCompact: true, thirdCompacts: true, writesAfter: 30},
 		"the leader's log is shorter":              {thirdCompacts: true, writesAfter: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -60,7 +62,11 @@ func (r revert) play(c *simCluster) {
 		n.timing.TrailingLogs = 1
 	}
 	c.run()
+	write(70) // more than one request carries
 	c.writeEverywhere("in the images")
+	if r.imagesCompact {
+		compact(reverted...)
+	}
 	for _, name := range reverted {
 		c.saveImage(name)
 	}
@@ -112,7 +118,7 @@ func (c *simCluster) awaitQuarantine(name string) {
 		c.t.Errorf("got the reason %q, want text with the advice to merge", why)
 	}
 
-	time.Sleep(electionTime) // The leader goes on trying.
+	time.Sleep(4 * electionTime) // The leader goes on trying.
 	c.kill(name)
 	c.waitDead(name)
 }

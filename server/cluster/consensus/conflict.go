@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
 // A leader that lacks this node's applied entries does not always get as far as replacing them. If this node has
@@ -11,8 +13,9 @@ import (
 // operator might then replace the only copy. So the entries that a leader names are compared as they arrive.
 
 // compareWithLeader quarantines this node if an entry of the leader of a term, or one that follows it, contradicts
-// what this node has applied.
-func (n *Node) compareWithLeader(term uint64, entry logEnd, following ...*raft.Log) {
+// what this node has applied. The leader must then get the error instead of a rejection. It would otherwise step back
+// to entries that both share, and the node would not find the conflict again after a restart.
+func (n *Node) compareWithLeader(term uint64, entry logEnd, following ...*raft.Log) error {
 	applied := n.progress.noteApplied(n.fsm.View().Index()) // first, so that the term below is no older
 	for _, l := range following {
 		if l.Index <= applied {
@@ -23,14 +26,16 @@ func (n *Node) compareWithLeader(term uint64, entry logEnd, following ...*raft.L
 	_, snapshot := n.logAndSnapshotEnds()
 	deposed := term < max(n.CurrentTerm(), snapshot.Term) // Its entries need not be committed.
 	if deposed || entry.Index == 0 || entry.Index > applied || n.mayBeInstalling(snapshot) {
-		return
+		return nil
 	}
 
 	own, known := n.termAt(entry.Index)
 	if (known && own != entry.Term) || (entry.Index < snapshot.Index && entry.Term > snapshot.Term) {
 		n.cfg.Quarantine(fmt.Sprintf("the leader lacks entries up to %d, which were acknowledged and are on this "+
 			"node: a majority has lost them", applied))
+		return rpc.Errorf(rpc.KindQuarantined, "the request contradicts acknowledged entries")
 	}
+	return nil
 }
 
 // mayBeInstalling reports whether a leader has sent a snapshot beyond Raft's own. The state may then be that snapshot's

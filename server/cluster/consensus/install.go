@@ -17,7 +17,9 @@ import (
 
 // mayInstall returns nil if the leader of a term may send this node a snapshot with the given last entry.
 func (n *Node) mayInstall(term uint64, end logEnd) error {
-	n.compareWithLeader(term, end)
+	if err := n.compareWithLeader(term, end); err != nil {
+		return err
+	}
 	if why := n.cfg.Quarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
 	}

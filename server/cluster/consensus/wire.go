@@ -165,7 +165,10 @@ func (w raftTransport) receive(asked raft.RPC) {
 	case *raft.AppendEntriesRequest:
 		capCommitIndex(q) // The leader may run an earlier release.
 		if w.n.mayMissSnapshot(q) {
-			w.n.compareWithLeader(q.Term, logEnd{q.PrevLogTerm, q.PrevLogEntry}, q.Entries...)
+			if err := w.n.compareWithLeader(q.Term, logEnd{q.PrevLogTerm, q.PrevLogEntry}, q.Entries...); err != nil {
+				asked.Respond(&raft.AppendEntriesResponse{}, err)
+				return
+			}
 			_, snapshot := w.n.logAndSnapshotEnds()
 			rebaseOnSnapshot(q, snapshot)
 		}
