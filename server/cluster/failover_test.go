@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -161,6 +162,19 @@ func TestAFailoverUnderWayHoldsOffAnother(t *testing.T) {
 			c.t.Fatal("got a second epoch, want a refusal")
 		}
 		c.mustFailOver(siteB[1], "b") // The first command never goes on.
+	})
+}
+
+func TestAFailoverThatIsStuckOnAnUnfitNodeHoldsOffNoOther(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.kill(siteA...)
+		stuck := c.nodes[siteB[0]].r
+		stuck.failoverStepAt.Store(math.MaxInt64)
+		stuck.quarantine("it is unfit")
+
+		if _, err := c.failover(siteB[1], FailoverRequest{Site: "b"}); err != nil {
+			c.t.Errorf("got %v, want a failover without that node", err)
+		}
 	})
 }
 

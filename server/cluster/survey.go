@@ -66,6 +66,7 @@ func (n *Node) surveyReport(ctx context.Context) surveyReport {
 	removed := n.Removed()
 	if err = cmp.Or(n.checkCanPropose(), removed, err); err != nil {
 		r.Unfit = err.Error()
+		r.Silence = n.raft.LeaderSilence() // A failover that is stuck on this node must not hold off the next.
 		return r
 	}
 	r.Began, _ = n.id.cfg.Dir.Epochs()
