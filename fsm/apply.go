@@ -92,10 +92,17 @@ func (s *state) commit(t *Txn, stamp int64) Outcome {
 	return Outcome{Status: Applied, Index: s.index, Refs: refs}
 }
 
+// InWindow reports whether the transaction may be applied at a log time. Until its window ends, the state remembers
+// whether it was.
+func (t *Txn) InWindow(logTime int64) bool {
+	age := logTime - t.Based
+	return age >= -BasedAhead && age < memoRetention(t.Long)-BasedAhead
+}
+
 // checkApplicable returns the reason why the transaction cannot be applied to this state, or Applied if it can.
 func (s *state) checkApplicable(t *Txn) (Status, string) {
-	if age := s.logTime - t.Based; age < -BasedAhead || age >= memoRetention(t.Long)-BasedAhead {
-		return Stale, fmt.Sprintf("based on a log time %d ms old, out of its window", age)
+	if !t.InWindow(s.logTime) {
+		return Stale, fmt.Sprintf("based on a log time %d ms old, out of its window", s.logTime-t.Based)
 	}
 	if s.memos.Len() >= s.memoLimit(t) {
 		return Full, "the retry memory is full"

@@ -122,7 +122,7 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (f
 	}
 
 	o, err := pr.awaitOutcome(ctx, p)
-	if err == nil && p.maybeLogged.Load() && !pr.settlesAllAttempts(ctx, o, epoch) {
+	if err == nil && p.maybeLogged.Load() && !pr.settlesAllAttempts(ctx, t, o, epoch) {
 		return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was sent again, and the cluster no "+
 			"longer knows whether the first attempt was applied")
 	}
@@ -132,17 +132,19 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (f
 // settlesAllAttempts reports whether the outcome of the last attempt also holds for the earlier ones, which began in
 // the given epoch. Only a state that would remember an applied attempt can deny it. The retry memory expires, a restore
 // empties it, and a failover loses its end.
-func (pr *Proposer) settlesAllAttempts(ctx context.Context, o fsm.Outcome, epoch uint64) bool {
+func (pr *Proposer) settlesAllAttempts(ctx context.Context, t *fsm.Txn, o fsm.Outcome, epoch uint64) bool {
 	switch o.Status {
 	case fsm.Applied, fsm.Repeated, fsm.Mismatch:
 		return true
-	case fsm.Stale:
-		return false
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, pr.cfg.Timeout)
 	defer cancel()
-	return pr.cfg.FSM.Wait(ctx, o.Index) == nil && pr.cfg.FSM.View().Epoch() == epoch
+	if pr.cfg.FSM.Wait(ctx, o.Index) != nil {
+		return false
+	}
+	v := pr.cfg.FSM.View()
+	return v.Epoch() == epoch && (o.Status != fsm.Stale || t.InWindow(v.LogTime()))
 }
 
 // awaitOutcome waits until p is done or times out.

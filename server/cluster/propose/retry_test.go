@@ -38,11 +38,13 @@ func TestOnlyAStateThatWouldRememberDeniesAnAttempt(t *testing.T) {
 	for name, c := range map[string]struct {
 		lost, newEpoch bool
 		status         fsm.Status
+		based          int64
 		unknown        bool
 	}{
 		"after an election":             {lost: true, status: fsm.Conflict},
 		"after a restore":               {lost: true, newEpoch: true, status: fsm.Conflict, unknown: true},
-		"after the memory has expired":  {lost: true, status: fsm.Stale, unknown: true},
+		"out of its window":             {lost: true, status: fsm.Stale, based: 1 << 40, unknown: true},
+		"a revision that is too low":    {lost: true, status: fsm.Stale},
 		"remembered":                    {lost: true, newEpoch: true, status: fsm.Repeated},
 		"sent once, to a restored node": {newEpoch: true, status: fsm.Conflict},
 	} {
@@ -63,7 +65,8 @@ func TestOnlyAStateThatWouldRememberDeniesAnAttempt(t *testing.T) {
 		go pr.Run()
 
 		write := fsm.Write{Kind: fsm.KindSetting, ID: "s", Revision: 1, Term: 1, Body: []byte{0}}
-		o, err := pr.Propose(t.Context(), &fsm.Txn{ID: fsm.TxnID{1}, Event: "test", Writes: []fsm.Write{write}}, false)
+		txn := &fsm.Txn{ID: fsm.TxnID{1}, Event: "test", Based: c.based, Writes: []fsm.Write{write}}
+		o, err := pr.Propose(t.Context(), txn, false)
 		if (rpc.KindOf(err) == rpc.KindOutcomeUnknown) != c.unknown || (!c.unknown && o.Status != c.status) {
 			t.Errorf("%s: got %+v, %v; want an unknown outcome: %t", name, o, err, c.unknown)
 		}
