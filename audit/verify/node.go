@@ -183,6 +183,20 @@ func (n *node) isRewind(r *record) bool {
 	return start && linked || r.isNotice() && (linked || r.runID() != n.run)
 }
 
+// replacesStart reports whether r is a start that reuses the number of a clean start, of whose run a collector has
+// nothing else. Nobody signed that record, so it may be forged. It must be clean, because an unclean start would excuse
+// the lines before it, and it must not be the first record, whose time dates the chain.
+func (n *node) replacesStart(r *record) bool {
+	_, start := r.event.(*startedEvent)
+	lost, afterStart := n.last.event.(*startedEvent)
+	if !n.v.isStream() || !start || !afterStart {
+		return false
+	}
+
+	samePlace := r.seq() == n.last.seq() && n.recent.has(r.seq()-1, r.link.Prev)
+	return samePlace && lost.Clean && r.runID() != n.run
+}
+
 // rewind abandons the records from r's number on.
 func (n *node) rewind(r *record) {
 	seq := r.seq()
@@ -207,7 +221,10 @@ func (n *node) rewind(r *record) {
 		n.breakLinks(seq-1, seq)
 	}
 	n.excuseTorn()
-	n.await(g)
+
+	if !n.replacesStart(r) {
+		n.await(g)
+	}
 }
 
 // addStray handles a record whose number the chain has passed. A run of such records is one fault.
