@@ -133,15 +133,25 @@ func DetachChild(cmd *exec.Cmd) {
 
 // AwaitInput waits up to a given time for input on a terminal, and reports whether a read would return at once.
 func AwaitInput(terminal *os.File, wait time.Duration) bool {
-	fd := int(terminal.Fd())
-	for { // On macOS, poll does not work with terminals.
-		var readable unix.FdSet
-		readable.Set(fd)
-		timeout := unix.NsecToTimeval(wait.Nanoseconds())
-		if n, err := unix.Select(fd+1, &readable, nil, nil, &timeout); err != unix.EINTR {
+	for {
+		if n, err := awaitReadable(int(terminal.Fd()), wait); err != unix.EINTR {
 			return err == nil && n > 0
 		}
 	}
+}
+
+// awaitReadable prefers select, because poll does not work with terminals on macOS. But select has too few bits for a
+// process with many open files.
+func awaitReadable(fd int, wait time.Duration) (int, error) {
+	const selectable = 1024
+	if fd >= selectable {
+		return unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(wait.Milliseconds()))
+	}
+
+	var readable unix.FdSet
+	readable.Set(fd)
+	timeout := unix.NsecToTimeval(wait.Nanoseconds())
+	return unix.Select(fd+1, &readable, nil, nil, &timeout)
 }
 
 // InterruptJob does what Ctrl-C does on a terminal that is not in raw mode: it interrupts this process, and the script
