@@ -144,6 +144,7 @@ func TestFailoverOfRestartedNodes(t *testing.T) {
 func TestAFailoverUnderWayHoldsOffAnother(t *testing.T) {
 	withTwoSites(t, func(c *simCluster) {
 		c.kill(siteA...)
+		time.Sleep(100 * time.Millisecond) // See simCluster.failover.
 		asked := c.nodes[siteB[1]].r
 		all, err := asked.surveyUntilQuiet(c.t.Context(), asked.fsm.View())
 		if err != nil {
