@@ -29,9 +29,13 @@ func basePort(offsets ...int) (int, error) {
 	ports.Lock()
 	defer ports.Unlock()
 	for range (lastPort - firstPort) / 3 {
-		if ports.next < firstPort || ports.next > lastPort {
+		switch {
+		case ports.next < firstPort: // Each process starts at a different port.
 			ports.next = firstPort + os.Getpid()*131%(lastPort-firstPort)
+		case ports.next > lastPort:
+			ports.next = firstPort
 		}
+
 		base := ports.next
 		ports.next += 3
 		numbers := append([]int{0, 1, 2, 100, 101, 102, 200, 201, 202}, offsets...)
