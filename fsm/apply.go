@@ -163,7 +163,7 @@ func (s *state) memoLimit(t *Txn) int {
 
 // write stores one record and updates its scopes.
 func (s *state) write(w *Write) {
-	e := newEntry(w.Revision, w.Term, w.Delete, s.logTime, w.Body, w.Scopes)
+	e := newEntry(w.Revision, w.Term, w.Delete, s.logTime, w.Body, w.Scopes).forKind(w.Kind)
 	old, replaced := s.setEntry(w.Kind, w.ID, e)
 	s.updateAncestors(w, old)
 	if replaced {

@@ -1,6 +1,36 @@
 package fsm
 
-import "fmt"
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+)
+
+// Outline is what Continues needs of a snapshot. It has hashes in place of the large bodies, so a node can check a
+// snapshot without the memory for another state.
+type Outline struct{ view *View }
+
+// ReadOutline reads and verifies a snapshot. The records that it has in common with the view take no further memory.
+func ReadOutline(r io.Reader, shared *View) (Outline, error) {
+	rs := &restorer{state: newState(0), skipMemos: true, abridge: true, shared: &shared.t}
+	if err := rs.read(r); err != nil {
+		return Outline{}, err
+	}
+	return Outline{rs.snapshot()}, nil
+}
+
+// Continues is like View.Continues.
+func (o Outline) Continues(old *View) error { return o.view.Continues(old) }
+
+// abridged returns the entry as an Outline holds it.
+func (e *entry) abridged(kind Kind) *entry {
+	if e.deleted() || (kind.Clear() && kind != KindStaged) { // The state machine reads these bodies.
+		return e
+	}
+
+	hash := sha256.Sum256([]byte(e.body()))
+	return &entry{revision: e.revision, stamp: e.stamp, data: e.header() + string(hash[:])}
+}
 
 // Continues returns nil if further commands could have turned the old view into v. Otherwise the error says what v
 // lacks. Each record of the old view must be in v, unchanged or at a newer revision. A record may be absent only if
@@ -26,7 +56,8 @@ func (v *View) Continues(old *View) error {
 			}
 			switch {
 			case Kind(kind) == KindAncestor: // These are copies, which are removed without tombstones.
-			case there && (now.revision > e.revision || now.revision == e.revision && now.data == e.data):
+			case there && now.revision > e.revision:
+			case there && now.revision == e.revision && (now.sameContent(e) || now.sameContent(e.abridged(Kind(kind)))):
 			case there && now.revision == e.revision && e.deleted() && now.deleted() &&
 				(now.body() == bareBody || now.term() > e.term()):
 				// The tombstone of a record that was still alive had a revision above the old floor.

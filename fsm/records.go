@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 )
@@ -29,7 +28,7 @@ func NewRecordWriter(w io.Writer, s Summary) *RecordWriter {
 	meta = appendUint(meta, 0) // scopes
 	meta = appendUint(meta, 0) // remembered transactions
 
-	_, err := w.Write(binary.BigEndian.AppendUint16([]byte(snapshotMagic), snapshotVersion))
+	_, err := w.Write(snapshotHead())
 	sections := sectionWriter{w: w, buf: append(make([]byte, sectionHeaderSize), meta...), err: err}
 	sections.flush(sectionMeta)
 	return &RecordWriter{sections: sections, meta: meta}

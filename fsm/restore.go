@@ -311,7 +311,8 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	}
 	hash := sha256.New()
 	n := newState(s.maxMemos)
-	err = (&restorer{state: n, skipMemos: true}).read(io.TeeReader(s.openStaged(w.Stage, w.Parts), hash))
+	rs := &restorer{state: n, skipMemos: true, shared: &s.tables, upload: s.shareParts(w.Stage)}
+	err = rs.read(io.TeeReader(s.openStaged(w.Stage, w.Parts), hash))
 	switch {
 	case err != nil:
 		return nil, err

@@ -10,7 +10,9 @@ import (
 )
 
 // stage stores a snapshot in the state in parts, and returns the Switch that activates it.
-func (n *node) stage(id StageID, snapshot []byte) Switch {
+func (n *node) stage(id StageID, snapshot []byte) Switch { return n.stageInParts(id, snapshot, 100) }
+
+func (n *node) stageInParts(id StageID, snapshot []byte, size int) Switch {
 	n.t.Helper()
 	v, err := VerifySnapshot(bytes.NewReader(snapshot))
 	if err != nil {
@@ -18,7 +20,7 @@ func (n *node) stage(id StageID, snapshot []byte) Switch {
 	}
 	w := Switch{Epoch: NextEpoch(n.now, 7, n.View().Epoch(), v.Epoch), Stage: id, Hash: sha256.Sum256(snapshot)}
 	for len(snapshot) > 0 {
-		part := snapshot[:min(len(snapshot), 100)]
+		part := snapshot[:min(len(snapshot), size)]
 		snapshot = snapshot[len(part):]
 		ref := id.PartID(w.Parts)
 		n.commit(Applied, Txn{ID: TxnID{9, byte(n.index >> 8), byte(n.index)}, Event: "restore.staged", Writes: []Write{

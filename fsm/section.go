@@ -27,6 +27,7 @@ type decodedRecord struct {
 	Record          // The body points into the section's bytes.
 	entry  *entry   // nil unless section.withEntries is set
 	hash   [32]byte // the record's contribution to the state digest
+	bodyAt int      // the offset of the body in the section
 }
 
 type decodedMemo struct {
@@ -92,6 +93,7 @@ func (s *section) decodeRecord(r *reader) error {
 	deleted := r.bool()
 	stamp := int64(r.uint(maxTime))
 	body := r.bytes(1, kind.maxBody())
+	bodyAt := len(s.raw) - sha256.Size - len(r.data) - len(body)
 	scopes := readList(r, MaxScopes, (*ScopeID).read)
 	if r.err != nil {
 		return r.err
@@ -106,9 +108,10 @@ func (s *section) decodeRecord(r *reader) error {
 		Ref:    Ref{kind, id},
 		Record: Record{Revision: revision, Term: term, Deleted: deleted, Stamp: stamp, Body: body, Scopes: scopes},
 		hash:   s.hashEncodedRecord(start[:len(start)-len(r.data)]),
+		bodyAt: bodyAt,
 	}
 	if s.withEntries {
-		d.entry = newEntry(revision, term, deleted, stamp, body, scopes)
+		d.entry = newEntry(revision, term, deleted, stamp, body, scopes).forKind(kind)
 	}
 	s.records = append(s.records, d)
 	return nil

@@ -29,7 +29,7 @@ func (s *state) setBack(now int64) {
 	for kind, table := range s.records {
 		table.Snapshot().All(func(id ID, e *entry) bool {
 			if e.stamp > now {
-				s.setEntry(Kind(kind), id, &entry{revision: e.revision, stamp: now, data: e.data})
+				s.setEntry(Kind(kind), id, &entry{revision: e.revision, stamp: now, data: e.data, part: e.part})
 			}
 			return true
 		})

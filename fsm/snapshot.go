@@ -68,11 +68,14 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot. It does nothing.
 func (s *snapshot) Release() {}
 
+func snapshotHead() []byte {
+	return binary.BigEndian.AppendUint16([]byte(snapshotMagic), snapshotVersion)
+}
+
 // WriteSnapshot writes the view's state to w as a snapshot. Commands can be applied concurrently.
 func (v *View) WriteSnapshot(w io.Writer) error {
 	t := &v.t
-	head := binary.BigEndian.AppendUint16([]byte(snapshotMagic), snapshotVersion)
-	if _, err := w.Write(head); err != nil {
+	if _, err := w.Write(snapshotHead()); err != nil {
 		return err
 	}
 	sw := sectionWriter{w: w, buf: make([]byte, sectionHeaderSize, 16<<10)}
@@ -140,8 +143,10 @@ type restorer struct {
 	*state
 	// visit, if set, receives the records. The state then gets neither records nor scopes.
 	visit     func(Ref, Record) error
-	skipMemos bool  // leave the remembered transactions out of the state
-	shared    *View // if set, equal records are taken from this view
+	skipMemos bool        // leave the remembered transactions out of the state
+	abridge   bool        // build an Outline
+	shared    *tables     // if set, equal records are taken from this state
+	upload    *partSharer // set if the snapshot is read from staged parts
 
 	skippedSum   sum                // sum of the hashes of the elements that were left out
 	skippedMemos []TxnID            // ids of the remembered transactions that were left out
@@ -203,6 +208,9 @@ func (rs *restorer) read(r io.Reader) error {
 	for s := range parallel.Map(sections, (*section).decode) {
 		if err := rs.addSection(s); err != nil {
 			return fmt.Errorf("%w: section %d: %w", ErrSnapshot, s.number, err)
+		}
+		if rs.upload != nil {
+			rs.upload.addSection(s)
 		}
 		spare = s
 	}
@@ -286,14 +294,27 @@ func (rs *restorer) addRecord(r *decodedRecord) error {
 		rs.skippedSum.add(r.hash)
 		return rs.visit(r.Ref, r.Record)
 	}
-	if rs.shared != nil {
-		if e, ok := rs.shared.t.records[r.Kind].Get(r.ID); ok && *e == *r.entry {
-			r.entry = e
-		}
+	if e := rs.findShared(r); e != nil {
+		r.entry = e
+	} else if rs.abridge {
+		r.entry = r.entry.abridged(r.Kind)
 	}
 	rs.records[r.Kind].Load(r.ID, r.entry)
 	rs.addDerivedHashed(r.Kind, r.ID, r.entry, r.hash)
 	return nil
+}
+
+// findShared returns the entry of the shared state that equals r, or nil.
+func (rs *restorer) findShared(r *decodedRecord) *entry {
+	if rs.shared == nil {
+		return nil
+	}
+
+	e, ok := rs.shared.records[r.Kind].Get(r.ID)
+	if !ok || e.revision != r.Revision || e.stamp != r.Stamp || !e.sameContent(r.entry) {
+		return nil
+	}
+	return e
 }
 
 func (rs *restorer) readScope(r *reader) error {

@@ -35,18 +35,21 @@ type tables struct {
 	oldestTerm uint32
 	// size of the bodies of the live KindStaged records
 	stagedBytes int64
+	// size of the ids and data of all records, without those bodies
+	recordBytes int64
 
 	// checkpoint is the last checkpoint that this node has computed since it started. It is not part of the replicated
 	// state.
 	checkpoint Checkpoint
 }
 
-// entry is the compact, immutable form in which the tree stores a record. It takes 32 bytes plus one allocation for its
+// entry is the compact, immutable form in which the tree stores a record. It takes 48 bytes plus one allocation for its
 // data.
 type entry struct {
 	revision uint64
 	stamp    int64
 	data     string // term 4 | flags 1 | scopes, 16 bytes each | body
+	part     *part  // holds the body instead, if this is a live KindStaged record
 }
 
 // The layout of entry.data.
@@ -102,7 +105,20 @@ func (e *entry) inScope(id ScopeID) bool {
 	return false
 }
 
-func (e *entry) body() string { return e.data[entryHeaderSize+e.numScopes()*len(ScopeID{}):] }
+// header returns the data before the body.
+func (e *entry) header() string { return e.data[:entryHeaderSize+e.numScopes()*len(ScopeID{})] }
+
+func (e *entry) body() string {
+	if e.part != nil {
+		return e.part.String()
+	}
+	return e.data[len(e.header()):]
+}
+
+// sameContent reports whether two entries are equal, apart from their revisions and timestamps.
+func (e *entry) sameContent(other *entry) bool {
+	return e.header() == other.header() && e.body() == other.body()
+}
 
 // liveSize returns the length of the body, or 0 for a tombstone.
 func (e *entry) liveSize() int64 {
@@ -345,6 +361,7 @@ func (s *state) addDerived(kind Kind, id ID, e *entry) {
 
 func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 	s.sum.add(hash)
+	s.recordBytes += int64(len(id) + len(e.data))
 	if e.deleted() {
 		s.tombstones.Set(tombstone{e.stamp, kind, id}, struct{}{})
 	}
@@ -364,6 +381,7 @@ func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 // removeDerived reverses addDerived for a record that is removed.
 func (s *state) removeDerived(kind Kind, id ID, e *entry) {
 	s.sum.sub(s.hashRecord(kind, id, e))
+	s.recordBytes -= int64(len(id) + len(e.data))
 	if e.deleted() {
 		s.tombstones.Delete(tombstone{e.stamp, kind, id})
 	}

@@ -134,6 +134,7 @@ func (n *Node) catchUpAndRenew(p pollResult) error {
 		return err
 	}
 	n.confirmedAt.Store(max(n.confirmedAt.Load(), int64(p.request.Start)))
+	n.replayed.Store(nil) // LoggedState no longer needs that copy of the state.
 	if n.id.needsRecheck.Swap(false) {
 		n.transport.Recheck()
 	}

@@ -47,7 +47,7 @@ func ReadState(dir string) (State, error) {
 	state := fsm.New(options)
 	report, err := storage.Fsck(dir, storage.FsckOptions{Snapshot: func(r io.Reader) error {
 		next := fsm.New(options)
-		if err := next.Restore(io.NopCloser(r)); err != nil {
+		if err := next.RestoreBeside(io.NopCloser(r), state.View()); err != nil {
 			return err
 		}
 		if next.View().Index() >= state.View().Index() {

@@ -344,13 +344,18 @@ func (m *Manifest) checkState(s fsm.Summary, c seal.Config, h hash.Hash) error {
 // Load reads the state of a backup, and rejects a state that does not match the manifest. proof is the encoded manifest
 // followed by its MAC, as in File.Proof.
 func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
+	return LoadBeside(snapshot, proof, fsm.New(fsm.Options{}).View(), fsm.StageID{})
+}
+
+// LoadBeside is like Load, but shares memory with a node's state, and with the parts of the stage if it has them.
+func LoadBeside(snapshot io.Reader, proof []byte, node *fsm.View, stage fsm.StageID) (*fsm.FSM, *Manifest, error) {
 	m, err := ManifestOf(proof)
 	if err != nil {
 		return nil, nil, err
 	}
 	hash := sha256.New()
 	state := fsm.New(fsm.Options{Fatal: func(error) {}})
-	if err := state.Restore(io.NopCloser(hashingReader(snapshot, hash))); err != nil {
+	if err := state.RestoreStaged(hashingReader(snapshot, hash), node, stage); err != nil {
 		return nil, nil, err
 	}
 	c, err := SealConfig(state.View())

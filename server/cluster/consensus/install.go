@@ -91,8 +91,8 @@ func (n *Node) lastAtRisk(here *fsm.View, snapshot logEnd) uint64 {
 // inspect reads the snapshot that a leader sends. If the snapshot lacks anything that this node's entries up to atRisk
 // have written, inspect quarantines the node and returns an error. The parameter here is the node's state.
 func (n *Node) inspect(state io.Reader, here *fsm.View, atRisk uint64) (err error) {
-	next := fsm.New(fsm.Options{})
-	if err := next.RestoreBeside(io.NopCloser(state), here); err != nil {
+	next, err := fsm.ReadOutline(state, here)
+	if err != nil {
 		return err
 	}
 	if _, err := io.Copy(io.Discard, state); err != nil {
@@ -104,7 +104,7 @@ func (n *Node) inspect(state io.Reader, here *fsm.View, atRisk uint64) (err erro
 			return err
 		}
 	}
-	if err := next.View().Continues(here); err != nil {
+	if err := next.Continues(here); err != nil {
 		n.cfg.Quarantine("this node has acknowledged data that is missing from the leader's snapshot (" +
 			err.Error() + "): a majority has lost that data")
 		return rpc.Errorf(rpc.KindQuarantined, "the snapshot was refused, because installing it would discard "+
