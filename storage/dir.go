@@ -50,7 +50,7 @@ type nodeIdentity struct {
 // Dir is an open, locked data directory. It is safe for concurrent use.
 type Dir struct {
 	path string   // immutable after Open
-	lock *os.File // immutable after Open
+	lock *dirLock // immutable after Open
 
 	mu     sync.Mutex
 	node   nodeIdentity // guarded by mu
@@ -147,10 +147,7 @@ func (d *Dir) SetClusterID(id string) error {
 // Close releases the lock. The stores in the directory must be closed first.
 func (d *Dir) Close() error {
 	d.closed.Store(true)
-	// Unlock explicitly. A child process that is being started holds a copy of every descriptor until it calls exec,
-	// and would keep the lock until then.
-	unlocked := platform.UnlockFile(d.lock)
-	return errors.Join(unlocked, d.lock.Close())
+	return d.lock.Close()
 }
 
 // createNode generates the identity of a new directory. It rejects a directory that has Raft state but has lost its
@@ -195,8 +192,18 @@ func makePrivate(path string) error {
 	return nil
 }
 
+// dirLock is the lock on a data directory.
+type dirLock struct{ *os.File }
+
+// Close unlocks explicitly. A child process that is being started holds a copy of every descriptor until it calls exec,
+// and would keep the lock until then.
+func (l *dirLock) Close() error {
+	unlocked := platform.UnlockFile(l.File)
+	return errors.Join(unlocked, l.File.Close())
+}
+
 // lockDir locks the data directory at path without waiting. The flag is passed to os.OpenFile.
-func lockDir(path string, flag int) (*os.File, error) {
+func lockDir(path string, flag int) (*dirLock, error) {
 	f, err := os.OpenFile(filepath.Join(path, lockFile), flag, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("data directory lock: %w", err)
@@ -217,7 +224,7 @@ func lockDir(path string, flag int) (*os.File, error) {
 			return nil, fmt.Errorf("data directory lock: %w", err)
 		}
 	}
-	return f, nil
+	return &dirLock{f}, nil
 }
 
 func writeAt(f *os.File, b []byte) error {
