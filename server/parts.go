@@ -166,6 +166,7 @@ func (s *Server) newBackupKeeper() *backup.Keeper {
 		LogNow:        n.cluster.LogNow,
 		Clock:         n.cluster.Clock,
 		ClusterID:     n.clusterID,
+		Budgets:       n.cluster.Budgets,
 		OldestTimes:   n.cluster.OldestTimes,
 		Name:          n.cfg.Name,
 		Version:       n.version,

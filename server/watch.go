@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/phrase"
+	"github.com/lockstep-kms/lockstep/server/memory"
 )
 
 const (
@@ -118,6 +120,7 @@ func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 		withCode(wire.WarningMemoryLow, w.node.memoryWarnings()),
 		withCode(wire.WarningAccountFull, w.node.accountWarnings()),
 		w.node.limitWarnings(),
+		withCode(wire.WarningLimitReminder, w.node.recoveryWarnings()), // Older commands fail at a new code.
 		withCode(wire.WarningKMIPClientExpiry, w.node.kmipClientWarnings(now)),
 		withCode(wire.WarningAuditDegraded, w.node.auditWarnings()),
 	)
@@ -164,4 +167,19 @@ func (n *node) memoryWarnings() []warning {
 	return []warning{{text: phrase.MemoryLow + ": it cannot store new data and serves few requests at a " +
 		"time until its memory limit is raised", urgent: true,
 		detail: "the limit is GOMEMLIMIT, or the cgroup's memory limit if GOMEMLIMIT is not set"}}
+}
+
+// recoveryWarnings reminds the operator if the node lacks the memory for a drill of its own state.
+func (n *node) recoveryWarnings() []warning {
+	size := n.fsm.View().Size()
+	if size.Bytes <= memory.SmallBackup {
+		return nil
+	}
+
+	limit := memory.Expect(size).LimitToDrill(size)
+	if limit == 0 {
+		return nil
+	}
+	return []warning{{text: fmt.Sprintf("%s: a drill, merge or rollback needs a memory limit of up to %d MiB",
+		phrase.RecoveryMemory, limit>>20)}}
 }

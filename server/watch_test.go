@@ -24,7 +24,7 @@ func watched(t *testing.T, cfg config.Node, log io.Writer) *problemWatcher {
 		t.Fatal(err)
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	n := &node{cfg: cfg, files: files, memory: memory.NewMonitor(),
+	n := &node{cfg: cfg, files: files, memory: memory.NewMonitor(), fsm: fsm.New(fsm.Options{}),
 		log:     slog.New(slog.NewTextHandler(log, nil)),
 		catalog: catalog.New(fsm.New(fsm.Options{Logger: quiet}), "aws", quiet)}
 	n.cfg.Audit.RequireFile = false

@@ -1,6 +1,7 @@
 package door
 
 import (
+	"context"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -52,12 +53,17 @@ func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
 		return p
 	}
 	p.Release()
-	if g.patience > 0 {
+	return g.await(q.Context(), g.patience)
+}
+
+// await waits in line for a slot, and returns nil if it gets none in time.
+func (g *Limiter) await(ctx context.Context, patience time.Duration) Slot {
+	if patience > 0 {
 		select {
 		case g.slots <- struct{}{}:
 			return g
-		case <-time.After(g.patience):
-		case <-q.Context().Done():
+		case <-time.After(patience):
+		case <-ctx.Done():
 		}
 	}
 	g.refusedCount.Add(1)

@@ -2,9 +2,11 @@ package status
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/limits"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -16,6 +18,8 @@ func (r *Report) judgeLimitWarning(w wire.NodeWarning) {
 	r.Warn(string(w.Code), "%s", w.Text)
 	if i := slices.IndexFunc(limits.All, func(l *limits.Limit) bool { return l.Warning() == w.Text }); i >= 0 {
 		r.Findings[len(r.Findings)-1].Advice = limits.All[i].Remedy
+	} else if strings.HasPrefix(w.Text, phrase.RecoveryMemory) {
+		r.replaceLastAdvice("memory")
 	}
 }
 

@@ -18,6 +18,9 @@ const (
 	PathInUse        = "path is already in use" // Vault's wording, for its clients
 )
 
+// RecoveryMemory begins the limit_reminder about memory.
+const RecoveryMemory = "the data has outgrown the memory for a recovery"
+
 // Parts of health warnings, which had no codes before release 5. The first four must begin their warning.
 const (
 	CutOff              = "this node is cut off"

@@ -33,6 +33,14 @@ type (
 		Data []byte `json:"data" is:"required"`
 		// the init token from the node's configuration, needed while the cluster is not initialized
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
+
+		// The total size of all parts in bytes. If it is set, a backup that does not fit into the nodes' memory is
+		// refused at its first part. Nodes before release 7 refuse this field and the next two.
+		Size int64 `json:"size,omitempty"`
+		// The number of records in the backup, according to its manifest.
+		Records int64 `json:"records,omitempty"`
+		// The upload is for a drill, so refuse it if it would leave a node short of memory.
+		Drill bool `json:"drill,omitempty"`
 	}
 
 	// RestoreSnapshotRequest replaces the cluster's state with a backup that was uploaded (staged) before. Afterwards

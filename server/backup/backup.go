@@ -27,6 +27,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -57,6 +58,9 @@ type Keeper struct {
 	Backups     *Schedule // nil if this node makes no scheduled backups
 	// KeepLeaseBound, if set, is called just before a restore replaces revocation_bound with next.
 	KeepLeaseBound func(ctx context.Context, next time.Duration) error
+	// Budgets returns the memory of the members that respond, by name. If it is nil, every backup fits.
+	Budgets func(context.Context) map[string]memory.Budget
+	budgets atomic.Pointer[budgets] // of the latest upload
 
 	Name, Version, Partition string
 	PreviousDir              string // directory in which the state is saved before a restore; created on demand
@@ -138,6 +142,9 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 			"Each part of an uploaded backup must have 1 to %d bytes.", ceremony.StagedBytes)
 	}
 	if err := checkRestoreAllowed(k.FSM.View()); err != nil {
+		return 0, err
+	}
+	if err := k.checkMemory(ctx, q.Stage, demandOfPart(q)); err != nil {
 		return 0, err
 	}
 	if q.Part == 0 { // Only one restore can be staged at a time, so drop the parts left by any other.

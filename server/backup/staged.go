@@ -73,13 +73,16 @@ func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.Rest
 	if err != nil {
 		return nil, err
 	}
+	if err := k.checkMemoryToOpen(ctx, q, 0); err != nil {
+		return nil, err
+	}
 	return k.open(ctx, s, now.OpenStaged(s.id, s.parts), q, unsigned)
 }
 
 // open loads and decrypts a backup's state into s, which it returns.
 func (k *Keeper) open(ctx context.Context, s *stagedBackup, snapshot io.Reader, q *ceremony.RestoreSnapshotRequest,
 	unsigned bool) (*stagedBackup, error) {
-	state, manifest, err := archive.Load(snapshot, q.Proof)
+	state, manifest, err := archive.LoadBeside(snapshot, q.Proof, k.FSM.View(), s.id)
 	if err != nil {
 		return nil, notWholeError(err)
 	}
@@ -132,6 +135,9 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 	*stagedBackup, error) {
 	s, err := findStaged(now, q)
 	if err != nil {
+		return nil, err
+	}
+	if err := k.checkMemoryToOpen(ctx, q, 0); err != nil {
 		return nil, err
 	}
 	if s.manifest, err = archive.ManifestOf(q.Proof); err != nil {
@@ -244,7 +250,13 @@ func (k *Keeper) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotReques
 	from, err := k.openStaged(ctx, k.FSM.View(), which, q.Unsigned)
 	keep := false
 	if err == nil {
-		keep, err = read(from.catalog.View())
+		backup := from.catalog.View()
+		if !q.DryRun && len(q.Keys)+len(q.Secrets) == 0 {
+			err = k.checkMemoryToOpen(ctx, which, backup.State().BytesBeyond(k.FSM.View()))
+		}
+		if err == nil {
+			keep, err = read(backup)
+		}
 		from.close()
 	}
 	if !keep {

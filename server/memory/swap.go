@@ -15,7 +15,9 @@ const maxStacking = 8
 // not tell. Swap on dm-crypt or zram does not count. A swap file always counts, whatever device it is on.
 func Swap() int64 { return swapIn(os.DirFS("/")) }
 
-func swapIn(root fs.FS) (total int64) {
+func swapIn(root fs.FS) int64 { return sumSwap(root, false) }
+
+func sumSwap(root fs.FS, withPrivate bool) (total int64) {
 	if forbidsSwap(root) {
 		return 0
 	}
@@ -25,7 +27,7 @@ func swapIn(root fs.FS) (total int64) {
 	}
 	for line := range strings.Lines(string(areas)) {
 		f := strings.Fields(line) // name, type, size in KiB, use and priority
-		if len(f) < 3 || f[1] == "partition" && isPrivate(root, path.Base(f[0]), maxStacking) {
+		if len(f) < 3 || (!withPrivate && f[1] == "partition" && isPrivate(root, path.Base(f[0]), maxStacking)) {
 			continue
 		}
 		if size, err := strconv.ParseInt(f[2], 10, 64); err == nil { // The heading has no number.

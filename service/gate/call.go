@@ -64,6 +64,8 @@ type Call struct {
 
 	// Memory, if set, reserves memory for stored data, which can be far larger than the request that reads it.
 	Memory interface{ Reserve(bytes int) error }
+	// WaitedForMemory says that the node would have refused another request of this size.
+	WaitedForMemory bool
 
 	// AuditBytes is set by Do to the size of the call's audit records.
 	AuditBytes int

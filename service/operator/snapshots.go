@@ -25,6 +25,10 @@ func saveSnapshot(ctx context.Context, r *gate.Request, q *ceremony.SaveSnapshot
 }
 
 func stageSnapshot(ctx context.Context, r *gate.Request, q *ceremony.StageSnapshotRequest) (any, uint64, error) {
+	if q.Size == 0 && r.Call.WaitedForMemory {
+		q.Drill = true // The client does not say whether it is one, and earlier releases refused this part anyway.
+	}
+
 	index, err := r.Cluster.StageSnapshot(ctx, q)
 	return &kms.Empty{}, index, err
 }

@@ -148,7 +148,7 @@ func (a commands) fetchPreviousState(ctx context.Context, at string) (store.Cont
 func (a commands) merge(cmd *cobra.Command, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
 	answer *ceremony.MergeSnapshotAnswer, advice string, err error) {
 	ctx := cmd.Context()
-	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, ""); err != nil {
+	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, "", false); err != nil {
 		return nil, "", err
 	}
 	wait, meta := waitForBackupCall(cmd, c)

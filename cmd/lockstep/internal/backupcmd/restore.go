@@ -3,8 +3,6 @@ package backupcmd
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +13,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -184,7 +181,7 @@ func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.
 // restore uploads a backup and, once the user has confirmed, asks the cluster to restore it.
 func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.RestoreSnapshotRequest,
 	wait []client.Option) (answer *ceremony.RestoreSnapshotAnswer, err error) {
-	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
+	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken, r.Drill); err != nil {
 		return nil, err
 	}
 	discard := func(cause error) error {
@@ -234,7 +231,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		r.Agreed = cmp.Or(answer.List, r.Agreed)
 		if preview { // The drill has discarded the upload.
 			preview, r.Drill = false, false
-			if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
+			if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken, r.Drill); err != nil {
 				return nil, err
 			}
 		}
@@ -278,38 +275,6 @@ func errNotConfirmed(answer *ceremony.RestoreSnapshotAnswer) error {
 	}
 	return fmt.Errorf("nothing was changed: %s; use --drill to preview or --yes to confirm",
 		cmp.Or(strings.Join(why, ", and "), "the restore would undo every change since the backup"))
-}
-
-// uploadBackup uploads the state in a backup to the cluster, a few parts at a time. It returns the number of parts, and
-// the random name by which later requests refer to the upload.
-func (a commands) uploadBackup(ctx context.Context, c *client.Client, f *archive.File, initToken kms.SensitiveString) (
-	name string, parts int, err error) {
-	var stage [16]byte
-	if _, err := rand.Read(stage[:]); err != nil {
-		return "", 0, err
-	}
-	name = hex.EncodeToString(stage[:])
-	sending, ctx := errgroup.WithContext(ctx)
-	sending.SetLimit(4)
-	state := f.Snapshot()
-	for sent, told := 0, time.Now(); ctx.Err() == nil; parts++ {
-		data := make([]byte, ceremony.StagedBytes)
-		n, err := io.ReadFull(state, data)
-		if err == io.EOF {
-			break
-		}
-		if err != nil && err != io.ErrUnexpectedEOF {
-			return "", 0, errors.Join(err, sending.Wait())
-		}
-		part := &ceremony.StageSnapshotRequest{Stage: name, Part: parts, Data: data[:n], InitToken: initToken}
-		sending.Go(func() error { return c.StageSnapshot(ctx, part) })
-		sent += n
-		if a.CanAsk() && time.Since(told) > 2*time.Second {
-			fmt.Fprintf(a.Err, "%d%% uploaded\n", 100*uint64(sent)/f.Manifest.Size)
-			told = time.Now()
-		}
-	}
-	return name, parts, sending.Wait()
 }
 
 func addWaitTimeout(cmd *cobra.Command) {

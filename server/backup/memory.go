@@ -1,0 +1,122 @@
+package backup
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/memory"
+)
+
+// Every node holds an uploaded backup in memory, and must apply whatever is committed. So a backup that one node cannot
+// hold is refused before it reaches the log.
+
+const (
+	maxBudgetAge = 10 * time.Minute
+	freeingTime  = 30 * time.Second                      // A node holds a dropped upload until it has finished its current snapshot.
+	maxClaimed   = maxStagedParts * ceremony.StagedBytes // keeps a caller's sizes from overflowing
+)
+
+// budgets holds the members' memory, by name, as it was measured for one upload.
+type budgets struct {
+	stage    string
+	measured time.Time
+	members  map[string]memory.Budget
+}
+
+// demand is what an operation adds to the memory of each node.
+type demand struct {
+	fsm.Size
+	added   int64 // the bytes that a merge stores while the nodes still hold the backup
+	drill   bool
+	first   bool // Nothing is uploaded yet.
+	partial bool // The size is only that of the parts so far.
+}
+
+func demandOfPart(q *ceremony.StageSnapshotRequest) demand {
+	end := int64(q.Part)*ceremony.StagedBytes + int64(len(q.Data))
+	size := fsm.Size{Bytes: max(end, min(q.Size, maxClaimed)), Records: max(0, min(q.Records, maxClaimed))}
+	return demand{Size: size, drill: q.Drill, first: q.Part == 0, partial: q.Size < end}
+}
+
+// checkMemoryToOpen checks an uploaded backup by its manifest, because the client need not have announced its size.
+func (k *Keeper) checkMemoryToOpen(ctx context.Context, q *ceremony.RestoreSnapshotRequest, added int64) error {
+	m, err := archive.ManifestOf(q.Proof)
+	if err != nil {
+		return notWholeError(err)
+	}
+
+	size := fsm.Size{Bytes: int64(min(m.Size, maxClaimed)), Records: int64(min(m.Records, maxClaimed))}
+	return k.checkMemory(ctx, q.Stage, demand{Size: size, added: added})
+}
+
+// checkMemory returns an error, and drops the upload, if a member lacks the memory for it.
+func (k *Keeper) checkMemory(ctx context.Context, stage string, d demand) error {
+	if k.Budgets == nil || d.Bytes <= memory.SmallBackup {
+		return nil
+	}
+
+	known := k.budgets.Load()
+	if known != nil && known.stage == stage && time.Since(known.measured) < maxBudgetAge {
+		if short, _ := d.shortage(known.members); len(short) == 0 {
+			return nil
+		}
+	}
+
+	ctx = context.WithoutCancel(ctx) // Otherwise the other parts could get a list without the other members.
+	members := k.Budgets(ctx)
+	k.budgets.Store(&budgets{stage: stage, members: members, measured: time.Now()})
+	short, limit := d.shortage(members)
+	if len(short) == 0 {
+		return nil
+	}
+
+	busy := slices.ContainsFunc(short, func(name string) bool { return members[name].Busy })
+	if d.first && busy && k.LogNow()-k.FSM.View().BroughtAt() < freeingTime.Milliseconds() {
+		return kms.Errorf(kms.CodeThrottled, "The nodes are still freeing the memory of the previous backup. Try "+
+			"again in a few seconds.").RetryIn(2 * time.Second)
+	}
+
+	k.dropStage(ctx, stage)
+	return d.refusal(short, limit)
+}
+
+// shortage returns the members that lack memory, and a limit that is enough for all of them.
+func (d demand) shortage(members map[string]memory.Budget) (short []string, enough int64) {
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if limit := d.limitFor(members[name]); limit > 0 {
+			short = append(short, name)
+			enough = max(enough, limit)
+		}
+	}
+	return short, enough
+}
+
+func (d demand) limitFor(b memory.Budget) int64 {
+	b.Used += d.added
+	if d.drill {
+		return b.LimitToDrill(d.Size)
+	}
+	return b.LimitToRestore(d.Size)
+}
+
+func (d demand) refusal(nodes []string, limit int64) error {
+	what, remedy := "This backup needs", ""
+	switch {
+	case d.partial:
+		what = "The parts uploaded so far need"
+		remedy = " A newer 'lockstep' command reports the amount for the whole backup."
+	case d.drill:
+		what = "A drill of this backup needs"
+	}
+	return kms.Errorf(kms.CodeLimitExceeded, "%s a memory limit of %d MiB on %s %s. Nothing was changed. Raise the "+
+		"limit (MemoryMax=, --memory or GOMEMLIMIT), and try again.%s",
+		what, limit>>20, text.Plural(len(nodes), "node", "nodes"), strings.Join(nodes, ", "), remedy)
+}

@@ -1,0 +1,115 @@
+package backup_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/memory"
+)
+
+const mib = 1 << 20
+
+// limitFollower gives the cluster a node with plenty of memory, and one with the given budget.
+func (w *world) limitFollower(b memory.Budget) {
+	w.keeper.Budgets = func(context.Context) map[string]memory.Budget {
+		return map[string]memory.Budget{"large": {Soft: 1 << 60, Hard: 1 << 60}, "small": b}
+	}
+}
+
+func (w *world) wantShortOfMemory(err error, want string) {
+	w.t.Helper()
+	if kms.CodeOf(err) != kms.CodeLimitExceeded || !strings.Contains(err.Error(), want+" MiB on node small.") {
+		w.t.Errorf("got %v, want a refusal with %q that names the small node", err, want)
+	}
+	if got := w.State().StagedBytes(); got != 0 {
+		w.t.Errorf("%d bytes are still staged, want none", got)
+	}
+}
+
+func TestUploadMustFitIntoEveryNode(t *testing.T) {
+	type part = ceremony.StageSnapshotRequest
+	cgroup := memory.Budget{Used: 100 * mib, Soft: 230 * mib, Hard: 230 * mib}
+	runtimeOnly := memory.Budget{Used: 100 * mib, Soft: 230 * mib, Hard: 1 << 40}
+	older := cgroup
+	older.Older = true
+
+	for name, row := range map[string]struct {
+		budget  memory.Budget
+		part    part
+		refusal string
+	}{
+		"restore that fits":       {cgroup, part{Size: 90 * mib}, ""},
+		"large restore":           {cgroup, part{Size: 100 * mib}, "This backup needs a memory limit of 320"},
+		"many records":            {cgroup, part{Size: 90 * mib, Records: 10_000}, "320"},
+		"older node":              {older, part{Size: 100 * mib}, "384"},
+		"drill that fits":         {cgroup, part{Size: 80 * mib, Drill: true}, ""},
+		"large drill":             {cgroup, part{Size: 100 * mib, Drill: true}, "320"},
+		"restore with GOMEMLIMIT": {runtimeOnly, part{Size: 500 * mib}, ""},
+		"drill with GOMEMLIMIT":   {runtimeOnly, part{Size: 100 * mib, Drill: true}, "320"},
+		"last part that fits":     {cgroup, part{Part: 149}, ""},
+		"first part that cannot":  {cgroup, part{Part: 150}, "so far need a memory limit of 320"},
+		"small backup, full node": {memory.Budget{Used: mib}, part{Size: mib, Drill: true}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.must(w.stage(1))
+			w.limitFollower(row.budget)
+			row.part.Stage = stage(1)
+			row.part.Data = []byte{1}
+
+			_, err := w.keeper.StageSnapshot(t.Context(), &row.part)
+			if row.refusal == "" {
+				w.must(err)
+			} else {
+				w.wantShortOfMemory(err, row.refusal)
+			}
+		})
+	}
+}
+
+func TestMergeNeedsMemoryForWhatItAdds(t *testing.T) {
+	w := newWorld(t)
+	for i := range 160 {
+		w.putSecret(fmt.Sprint("kv/", i), strings.Repeat("x", 30_000))
+	}
+	later := w.rollBack()
+	w.limitFollower(memory.Budget{Soft: 10 * mib, Hard: 10 * mib})
+
+	_, err := w.tryMerge(later, ceremony.MergeSnapshotRequest{Yes: true})
+	w.wantShortOfMemory(err, "64")
+
+	_, err = w.tryMerge(later, ceremony.MergeSnapshotRequest{Yes: true, Secrets: []string{"kv/0"}})
+	w.must(err)
+}
+
+func TestRestoreChecksTheMemoryForAnUnannouncedBackup(t *testing.T) {
+	w := newWorld(t)
+	for i := range 160 {
+		w.putSecret(fmt.Sprint("kv/", i), strings.Repeat("x", 30_000))
+	}
+	q := w.stageForRestore(w.save())
+	w.limitFollower(memory.Budget{Soft: mib, Hard: mib})
+
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), q, nil)
+	w.wantShortOfMemory(err, "64")
+}
+
+func TestUploadWaitsWhileThePreviousOneIsFreed(t *testing.T) {
+	w := newWorld(t)
+	w.must(w.stage(1))
+	w.limitFollower(memory.Budget{Busy: true})
+	part := &ceremony.StageSnapshotRequest{Stage: stage(1), Data: []byte{1}, Size: 5 * mib}
+
+	if _, err := w.keeper.StageSnapshot(t.Context(), part); kms.CodeOf(err) != kms.CodeThrottled {
+		t.Errorf("got %v, want the code %s", err, kms.CodeThrottled)
+	}
+
+	w.Advance(time.Minute)
+	_, err := w.keeper.StageSnapshot(t.Context(), part)
+	w.wantShortOfMemory(err, "64")
+}
