@@ -25,7 +25,9 @@ func (n *Node) compareWithLeader(term uint64, entry logEnd, following ...*raft.L
 
 	_, snapshot := n.logAndSnapshotEnds()
 	deposed := term < max(n.CurrentTerm(), snapshot.Term) // Its entries need not be committed.
-	if deposed || entry.Index == 0 || entry.Index > applied || n.mayBeInstalling(snapshot) {
+	// The state may be that of a leader's snapshot already, while the log still has entries that it supersedes.
+	installing := n.restoredIndex.Load() > snapshot.Index
+	if deposed || entry.Index == 0 || entry.Index > applied || installing {
 		return nil
 	}
 
@@ -36,15 +38,6 @@ func (n *Node) compareWithLeader(term uint64, entry logEnd, following ...*raft.L
 		return rpc.Errorf(rpc.KindQuarantined, "the request contradicts acknowledged entries")
 	}
 	return nil
-}
-
-// mayBeInstalling reports whether a leader has sent a snapshot beyond Raft's own. The state may then be that snapshot's
-// already, while the log still has uncommitted entries that it supersedes.
-func (n *Node) mayBeInstalling(own logEnd) (may bool) {
-	for offered := range n.offeredSnapshots.Range {
-		may = may || offered.(logEnd).Index > own.Index
-	}
-	return may
 }
 
 // termAt returns the term of this node's entry at an index, unless the index is before its snapshot or beyond its log.

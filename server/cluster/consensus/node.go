@@ -94,6 +94,7 @@ type Node struct {
 	transfers sync.Map
 	// offeredSnapshots is the set of snapshots that leaders have sent, keyed by logEnd. Several can be in transit.
 	offeredSnapshots sync.Map
+	restoredIndex    atomic.Uint64                    // end of the last offered snapshot whose restore has begun
 	incomingSnapshot atomic.Pointer[incomingSnapshot] // the latest snapshot that is arriving; nil if there is none
 }
 

@@ -20,16 +20,26 @@ type raftFSM struct {
 
 // Restore implements raft.FSM.
 func (s raftFSM) Restore(from io.ReadCloser) error {
+	var end logEnd
+	kept, _ := s.snapshots.List() // The newest snapshot is first. The state can be restored without the list.
+	if len(kept) > 0 {
+		end = logEnd{kept[0].Term, kept[0].Index}
+	}
+	_, offered := s.n.offeredSnapshots.Load(end)
+	if offered {
+		s.n.restoredIndex.Store(end.Index)
+	}
+
 	if err := s.FSM.Restore(from); err != nil {
 		return err
 	}
-	if kept, err := s.snapshots.List(); err == nil && len(kept) > 0 { // The newest snapshot is first.
+
+	if len(kept) > 0 {
 		s.n.backlog.noteSnapshot(s.n.backlog.appliedBytes.Load(), kept[0])
 		s.n.configIndex.Store(max(s.n.configIndex.Load(), kept[0].ConfigurationIndex))
-		end := logEnd{kept[0].Term, kept[0].Index}
-		if _, offered := s.n.offeredSnapshots.Load(end); offered {
-			s.n.dropSuperseded(end)
-		}
+	}
+	if offered {
+		s.n.dropSuperseded(end)
 	}
 	s.n.eraser.signal()
 	return nil
