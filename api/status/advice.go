@@ -112,7 +112,7 @@ var Advice = map[string]string{
 	// The command names --addr, because the address in use may be that of the quarantined node.
 	"quarantined": "if a failover left nodes behind, keep them running with their data directories. Once the link " +
 		"is back, run '" + rejoinAnySite + " --addr URL --unseal', where URL is the address of a node that took " +
-		"over. If there was no failover, follow the node's message",
+		"over. If this node took part in the failover, or there was none, follow the node's message",
 	"directory_left_behind": "keep the directory until its changes are merged, because it may hold the only copy " +
 		"of some keys. Follow the steps for a quarantined node in docs/operations/troubleshooting.md",
 	"site_empty": "start the other nodes and restore the link to them. If another site has the cluster's keys, this " +

@@ -67,6 +67,11 @@ func (n *Node) Status() Status {
 	return s
 }
 
+// revertedLeaderAdvice is for a majority that elected a leader before it learned that it has lost data. No quorum can
+// confirm that leader, yet its heartbeats hold off a failover.
+const revertedLeaderAdvice = "If most voters were put back and writes keep failing, restart them with their " +
+	"directories, and run 'lockstep operator failover --unseal'"
+
 // advice describes a problem that will not resolve itself: lost membership, or data that is missing on this node or on
 // others. It returns "" if there is no such problem.
 func (n *Node) advice(s Status) string {
@@ -84,6 +89,8 @@ func (n *Node) advice(s Status) string {
 		return *lacking
 	case outcast != nil:
 		return *outcast
+	case n.raft.Doubt() == consensus.DoubtDataLost && s.LeaderName != "":
+		return consensus.DoubtDataLost.String() + ". " + revertedLeaderAdvice
 	case n.raft.Doubt() != consensus.NoDoubt:
 		return n.raft.Doubt().String()
 	}
