@@ -85,6 +85,9 @@ func openLedger(o options) (*ledger, error) {
 	if o.hostile {
 		code += " (hostile)"
 	}
+	if o.reverted {
+		code += " (reverted)"
+	}
 	if o.discard {
 		code += " (discard)"
 	}
@@ -192,8 +195,8 @@ func (l *ledger) print(w io.Writer) {
 		groups["FAILED"] = append(groups["FAILED"], fmt.Sprintf("seed %d (%s)", f.Seed, f.Rule))
 	}
 	for _, group := range []string{"cluster", "step", "skipped", "succeeded", "slip", "deletion", "history", "advice",
-		"site", "metadata", "raft", "audit", "folder", "object", "revoked", "attack", "blocked", "signature",
-		"approved", "target", "call", "FAILED"} {
+		"site", "reverted", "metadata", "raft", "audit", "folder", "object", "revoked", "attack", "blocked",
+		"signature", "approved", "target", "call", "FAILED"} {
 		printGroup(w, group, groups[group])
 	}
 	if begun > sum.Schedules {

@@ -25,7 +25,7 @@ type options struct {
 	unnamed                   bool
 	real, careless, sites     bool
 	consensus, hostile        bool
-	discard                   bool
+	discard, reverted         bool
 }
 
 // player runs schedules one at a time. An error means that a schedule could not be run, not that the cluster
@@ -63,6 +63,7 @@ func main() {
 	flag.BoolVar(&o.hostile, "hostile", false, "play only schedules with approvals on and a hostile administrator")
 	flag.BoolVar(&o.discard, "discard", false, "play only schedules in which a rekey discards the old keyring")
 	flag.BoolVar(&o.consensus, "consensus", false, "play schedules of consensus alone, on nodes without an API")
+	flag.BoolVar(&o.reverted, "reverted", false, "play only schedules of consensus in which a majority is reverted")
 	flag.StringVar(&o.plant, "plant", "", "check that planted bugs are caught: all, or comma-separated `names`")
 	flag.Parse()
 	if flag.NArg() > 0 || o.workers < 1 || o.schedules < 0 {
@@ -80,6 +81,8 @@ func main() {
 // scheduleGenerator returns the function that generates the schedule for a seed.
 func (o options) scheduleGenerator() func(seed uint64) chaos.Schedule {
 	switch {
+	case o.reverted:
+		return chaos.Reverted
 	case o.consensus:
 		return chaos.Consensus
 	case o.discard:
@@ -102,6 +105,9 @@ func run(ctx context.Context, o options) error {
 	}
 	if o.discard && (o.careless || o.sites || o.unnamed || o.consensus || o.hostile) {
 		return errors.New("-discard has schedules of its own: leave out the other kinds")
+	}
+	if o.reverted && (o.careless || o.sites || o.unnamed || o.hostile || o.discard || o.real) {
+		return errors.New("-reverted has simulated schedules of its own: leave out the other kinds and -real")
 	}
 	if o.unnamed && (o.careless || o.sites || o.consensus) {
 		return errors.New("-unnamed has schedules of its own: leave out -careless, -sites and -consensus")

@@ -192,7 +192,7 @@ func (h plantedBugSearch) find(ctx context.Context, bug plant.Bug) (detection, e
 	p := h.newPlayer(bug.Name)
 	defer p.close()
 	kind := options{consensus: bug.Consensus || h.consensus, careless: h.careless || bug.Careless,
-		sites: bug.Sites || h.sites && !bug.Careless, hostile: bug.Hostile}
+		sites: bug.Sites || (h.sites && !bug.Careless), hostile: bug.Hostile, reverted: h.reverted}
 	for i := range h.schedules {
 		schedule := kind.scheduleGenerator()(h.seed + uint64(i))
 		v, err := expose(ctx, p, bug, schedule)

@@ -72,6 +72,10 @@ func (r *run) playConsensus() error {
 	if err := r.runSteps(); err != nil {
 		return err
 	}
+	if r.reversion != nil {
+		return r.judgeReversion()
+	}
+
 	r.users.stop()
 	return r.healAll()
 }

@@ -33,6 +33,7 @@ func consensusActions() map[string]action {
 		})),
 		"switchover": withSites(switchBareNodes), "failover": withSites(failBareNodesOver),
 		"bulk": writeBulk, "mend": mendBareNodes, "mend-others": mendOthers,
+		"image-all": imageAll, revertStep: revertOthers,
 	}
 	shared := []string{"find-leader", "stop", "kill", "power-cut", "torn-write", "kill-at-vote", "start",
 		"freeze", "thaw", "cut", "deafen", "mute", "cut-link", "split", "delay", "loss", "heal", "reset", "storm",
@@ -95,6 +96,10 @@ func writeBulk(r *run, n *node, kib int) error {
 
 // mendBareNodes ends all faults. The users pause meanwhile, because a slow node may never catch up with them.
 func mendBareNodes(r *run, _ *node, _ int) error {
+	if r.reversion != nil {
+		return errSkip
+	}
+
 	r.users.stop()
 	defer r.users.do(r.useRecords)
 	return r.healAll()
@@ -104,7 +109,7 @@ func mendBareNodes(r *run, _ *node, _ int) error {
 // The users stop for good.
 func mendOthers(r *run, n *node, _ int) error {
 	others := where(r.members(), func(m *node) bool { return m != n })
-	if len(r.lostNodes) > 0 || r.hasSites() {
+	if len(r.lostNodes) > 0 || r.hasSites() || r.reversion != nil {
 		return errSkip
 	}
 	r.users.stop() // Further writes could free a node that is stuck.

@@ -94,6 +94,9 @@ func (r *run) prepareNodes() (err error) {
 		r.settings["raft-trailing-logs"], r.settings["raft-snapshot-interval"] = pick(r.rng, "1", "4", "30"), "300ms"
 		r.settings["raft-commit-timeout"] = pick(r.rng, "5ms", "25ms", "25ms")
 	}
+	if slices.ContainsFunc(r.schedule.Steps, func(s Step) bool { return s.Action == revertStep }) {
+		r.settings["raft-snapshot-threshold"] = pick(r.rng, "3", "8", "20", "30")
+	}
 	if slices.ContainsFunc(r.schedule.Steps, func(s Step) bool { return s.Action == "auto-unseal" }) {
 		file := filepath.Join(r.certDir, "unseal.key")
 		r.settings["auto-unseal"] = "file:" + file

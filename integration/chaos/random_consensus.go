@@ -3,8 +3,12 @@ package chaos
 import "time"
 
 // Consensus generates a schedule of consensus. A storm of message faults rages for most of it, beside one main story
-// and a few other faults.
+// and a few other faults. One seed in twenty gives a schedule of Reverted instead.
 func Consensus(seed uint64) Schedule {
+	if seed%20 == 19 {
+		return Reverted(seed)
+	}
+
 	a := &consensusBuilder{scheduleBuilder{Rand: newRand(seed, 10)}}
 	s := Schedule{Seed: seed, Nodes: pick(a.Rand, 3, 3, 3, 3, 3, 3, 3, 5), Release: ThisRelease, Consensus: true}
 	if a.IntN(10) == 0 {

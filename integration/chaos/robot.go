@@ -77,6 +77,12 @@ func (r *run) superviseNodes() error {
 }
 
 func (r *run) followAdvice(n *node, says string, after time.Duration) error {
+	if r.schedule.Consensus {
+		if err := r.checkQuarantine(n); err != nil || r.reversion != nil {
+			return err
+		}
+	}
+
 	if strings.Contains(says, "node "+n.name+" was removed;") && n.removals.Load() == 0 {
 		r.recordMisreport("no call to remove %s can have taken effect, and it says: %s", n.name, says)
 	}

@@ -56,6 +56,7 @@ type run struct {
 	abandoned abandonedStates
 	ownedKeys []*ownedKey
 	sites     siteState
+	reversion *reversion // nil unless a majority was reverted
 	audit     auditcheck.Run
 
 	skippedTime  time.Duration // calendar time that was skipped instead of simulated
@@ -90,6 +91,9 @@ func Run(w World, s Schedule, trace io.Writer) Result {
 	length := r.now() - r.timeAllDown
 	if err = errors.Join(err, r.end()); err != nil {
 		r.history.StuckReason = err.Error()
+	}
+	if r.reversion != nil && !r.reversion.overtaken {
+		r.history.DivergenceWarnings = nil // Only the digests can tell two histories of one term apart.
 	}
 	r.checkAuditLogs()
 	violations := r.history.Check()

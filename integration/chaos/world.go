@@ -32,6 +32,8 @@ type Simulation interface {
 	Messages(f rafttest.Faults)
 	// Fork excuses the named sole voter, which is down, for electing itself from an old disk.
 	Fork(node string)
+	// EndInvariants stops checking Raft's invariants, which cannot hold once a majority has lost data.
+	EndInvariants()
 	// WriteTime adds d to every write to a machine's Raft log.
 	WriteTime(machine int, d time.Duration)
 	// BareNode returns the node that runs on a machine in a schedule of consensus, or nil. It is called concurrently.

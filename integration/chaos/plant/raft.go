@@ -152,8 +152,17 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "own-log-not-compared", Test: Test{inCluster, "TestTheLastCopySurvivesARevertedMajority"}, edits: []edit{
 		in("install.go", "here.Index() < atRisk", "!BUG && OLD"),
 	}},
+	{Name: "last-copy-overwritten", Rules: []check.Rule{check.Durable}, edits: []edit{
+		in("install.go", "applied := n.progress.noteApplied(here.Index())", "OLD\nif BUG { applied = here.Index() }"),
+	}},
+	{Name: "honest-node-quarantined", Rules: stuck, TraceText: "is quarantined", edits: []edit{
+		in("conflict.go", "entry.Index > applied", "!BUG && OLD"),
+	}},
 	{Name: "conflict-looks-like-lag", Test: Test{inCluster, "TestTheLastCopySurvivesARevertedMajority"}, edits: []edit{
 		in("conflict.go", "deposed ||", "BUG || OLD"),
+	}},
+	{Name: "install-is-a-conflict", Test: Test{inConsensus, "TestSupersededEntryIsNoConflict"}, edits: []edit{
+		in("state.go", "s.n.restoredIndex.Store(end.Index)", "if !BUG { OLD }"),
 	}},
 	{Name: "snapshots-by-count", Test: Test{inConsensus, "TestSnapshotIsDueByBytes"}, edits: []edit{
 		in("compact.go", "b.threshold > 0 &&", "!BUG && OLD"),

@@ -122,6 +122,9 @@ func (w *world) Messages(f rafttest.Faults) { w.monitor.SetFaults(f) }
 // Fork implements chaos.Simulation.
 func (w *world) Fork(node string) { w.monitor.Fork(node) }
 
+// EndInvariants implements chaos.Simulation.
+func (w *world) EndInvariants() { w.monitor.End() }
+
 // WriteTime implements chaos.Simulation.
 func (w *world) WriteTime(machine int, d time.Duration) {
 	m := w.machines[machine]

@@ -44,6 +44,7 @@ type Monitor struct {
 	byTerm     map[uint64]*history // the history in which a term was last seen
 	imported   *history            // the history of directories that were written before the monitor began
 	violations []Violation
+	ended      bool // End was called
 	counts     map[string]int
 }
 
@@ -116,6 +117,13 @@ func (m *Monitor) Fork(name string) {
 	}
 }
 
+// End makes the monitor ignore all later violations. It still causes the faults of messages.
+func (m *Monitor) End() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ended = true
+}
+
 // TakeViolations returns the violations in the order in which they occurred, and forgets them.
 func (m *Monitor) TakeViolations() []Violation {
 	m.mu.Lock()
@@ -136,7 +144,7 @@ func (m *Monitor) Count(add func(event string, n int)) {
 
 // violated records a violation. The caller holds mu.
 func (m *Monitor) violated(which Invariant, format string, args ...any) {
-	if !slices.ContainsFunc(m.violations, func(v Violation) bool { return v.Invariant == which }) {
+	if !m.ended && !slices.ContainsFunc(m.violations, func(v Violation) bool { return v.Invariant == which }) {
 		v := Violation{which, fmt.Sprintf(format, args...)}
 		m.violations = append(m.violations, v)
 		m.tracef("raft: VIOLATION of %s: %s", v.Invariant, v.Evidence)
