@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
@@ -239,5 +241,28 @@ func TestNoCopyMeansNoFileHasTheKey(t *testing.T) {
 	r.awaitDestruction("no copy", func(k ceremony.DeletedKey) bool { return len(k.Left) == 0 })
 	if names := filesWith(t, dataDirs(r.c), deleted); names != nil {
 		t.Errorf("deleted keys are in %q", names)
+	}
+}
+
+func TestDiscardNamesANodeWithoutSpace(t *testing.T) {
+	t.Parallel()
+	for name, bytes := range map[string]uint64{"for a rewrite": 100 << 20, "for the rekey": 1 << 20} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var free [3]atomic.Uint64
+			r := rekeyingOf(t, testcluster.Options{Nodes: 3, Hooks: func(i int, h *server.TestHooks) {
+				free[i].Store(1 << 40)
+				h.Log.Free = func(string) (uint64, error) { return free[i].Load(), nil }
+			}})
+			full := r.c.Followers()[1]
+			space := &free[slices.Index(r.c.Nodes, full)]
+
+			space.Store(bytes)
+			status := r.discardByThePage(true)
+			r.awaitOutput(status, "WAITING FOR "+full.Name+" (low on disk space")
+
+			space.Store(1 << 40)
+			r.awaitOutput(status, "discarded on every node")
+		})
 	}
 }

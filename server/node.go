@@ -89,7 +89,8 @@ type node struct {
 	limitMeter limitMeter
 	backlog    backlogMeter
 
-	sharesProcess bool // see TestHooks
+	sharesProcess bool               // see TestHooks
+	logOptions    storage.LogOptions // likewise
 }
 
 // lockBarrier acquires the lock that serializes sealing and unsealing. The lock is a channel, because the simulated
@@ -149,8 +150,9 @@ func (n *node) errNoSealConfig() error {
 		return kms.Errorf(kms.CodeNotInitialized, "This node is not initialized, and has not joined a cluster yet. "+
 			"Run 'lockstep doctor' with the addresses of all nodes.")
 	}
-	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet. If its nodes lost their disks, "+
-		"restore a backup. Run 'lockstep operator init' only if this is a new cluster.")
+	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet. Check that its data volumes are "+
+		"mounted. If its nodes lost their disks, restore a backup. Run 'lockstep operator init' only if this is a "+
+		"new cluster.")
 }
 
 // SealStatus implements sys.Node.

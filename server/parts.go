@@ -44,6 +44,7 @@ func (s *Server) openDir(cfg config.Node) error {
 func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	n, dir := s.node, s.node.dir
 	n.sharesProcess = hooks.SharesProcess
+	n.logOptions = hooks.Log
 	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.Of("fsm"), Applied: hooks.Applied})
 	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.Of("catalog"))
 	n.catalog.OnKeysLost(func(err error) {

@@ -85,6 +85,8 @@ func (n *node) OpenPrevious(ctx context.Context, file string) (*ceremony.Snapsho
 func (n *node) Copies() ceremony.Copies {
 	c := n.Keeper.Copies()
 	c.Erased = n.cluster.ErasedDiscard()
+	c.LowOnSpace = storage.LacksSpaceToRewrite(n.cfg.DataDir, n.logOptions)
+
 	var err error
 	if c.Former, err = n.rejoins.FormerStates(); err != nil {
 		n.log.Warn("the data that this node saved before rejoins cannot be listed", "error", err)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/hashicorp/raft"
@@ -66,8 +67,8 @@ type LogOptions struct {
 
 // These are the errors of the log store. Each is returned wrapped with details.
 var (
-	ErrDiskLow  = errors.New("too little free disk space")
-	ErrDiskFull = errors.New("the data disk is full; the node resumes automatically when space is freed")
+	ErrDiskLow  = errors.New(phrase.DiskLow)
+	ErrDiskFull = errors.New(phrase.DiskFull + "; the node resumes automatically when space is freed")
 	ErrDiskHung = errors.New("a disk write is stalled")
 	ErrFailed   = errors.New("the log store has failed and accepts no writes until the node is restarted")
 	ErrClosed   = errors.New("the log store is closed")

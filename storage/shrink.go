@@ -70,6 +70,24 @@ func (l *LogStore) checkSpaceForCopy(bytes int64) error {
 	return err
 }
 
+// LacksSpaceToRewrite estimates whether a data directory has too little free space to replace its snapshots and rewrite
+// its log. It calls the file system, which may hang.
+func LacksSpaceToRewrite(dir string, o LogOptions) bool {
+	setDefaults(&o)
+	log, _ := LogSize(dir) // A file that cannot be measured counts as empty.
+	needed := 2 * log
+
+	snapshots, _ := os.ReadDir(filepath.Join(dir, raftDir, snapshotsDir))
+	for _, s := range snapshots {
+		if info, err := s.Info(); err == nil {
+			needed = max(needed, info.Size())
+		}
+	}
+
+	free, err := o.Free(dir)
+	return err == nil && free < 2*o.LowWater+uint64(needed)
+}
+
 // logCopy is a copy of the log that is being made.
 type logCopy struct {
 	log  *LogStore

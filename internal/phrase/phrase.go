@@ -31,6 +31,12 @@ const (
 	CertificateExpiring = "certificate ends"
 )
 
+// Parts of the reason why a member is not healthy.
+const (
+	DiskLow  = "too little free disk space"
+	DiskFull = "the data disk is full"
+)
+
 // Parts of the differences that a merge reports.
 const (
 	PendingDeletion = "is pending deletion here" // must come first; decides the command's exit status

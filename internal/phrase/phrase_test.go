@@ -24,6 +24,8 @@ func TestPhrasesNeverChange(t *testing.T) {
 		"is pending deletion here":     PendingDeletion,
 		"deleted version":              DeletedVersion,
 		". To undo":                    Undo,
+		"too little free disk space":   DiskLow,
+		"the data disk is full":        DiskFull,
 	} {
 		if now != released {
 			t.Errorf("released programs look for %q, not %q", released, now)

@@ -115,4 +115,6 @@ type Copies struct {
 
 	// when the last discarding of an old keyring began that this node has completed for its own files
 	Erased int64 `cbor:"9,keyasint,omitempty"`
+	// whether the node seems to lack the disk space for that
+	LowOnSpace bool `cbor:"10,keyasint,omitempty"`
 }

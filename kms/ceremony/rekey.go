@@ -68,6 +68,10 @@ type (
 		Done       bool     `json:"done"` // whether no node has the old keyring in its log or snapshots
 		// whether backups may have resumed too early, so that the new shares open backups that hold the old keyring
 		Overdue bool `json:"overdue,omitempty"`
+		// the awaited nodes that a failover or recovery left behind
+		LeftBehind []string `json:"left_behind,omitempty"`
+		// the awaited nodes that seem to lack the disk space to rewrite their files
+		LowOnSpace []string `json:"low_on_space,omitempty"`
 	}
 
 	// PendingRekey is a new set of key shares that takes effect when the rekey is finished.

@@ -3,8 +3,10 @@ package operator
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -61,10 +63,24 @@ func discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err error) {
 			since := func(s ceremony.FormerState) bool { return s.Since.Unix() >= d.Began/1000 }
 			return c.Node == m.Name && c.Erased == d.Began && !slices.ContainsFunc(c.Former, since)
 		}
-		if !slices.ContainsFunc(copies, erased) {
-			s.WaitingFor = append(s.WaitingFor, m.Name)
+		if slices.ContainsFunc(copies, erased) {
+			continue
+		}
+		s.WaitingFor = append(s.WaitingFor, m.Name)
+
+		// A node whose disk was too full to store the rekey cannot read the query, but has told the leader.
+		full := strings.Contains(m.Reason, phrase.DiskLow) || strings.Contains(m.Reason, phrase.DiskFull)
+		low := func(c ceremony.Copies) bool { return c.Node == m.Name && c.LowOnSpace }
+		if full || slices.ContainsFunc(copies, low) {
+			s.LowOnSpace = append(s.LowOnSpace, m.Name)
 		}
 	}
+
+	// These nodes are no longer members, but still have their files.
+	for _, site := range r.Cluster.Sites(r.Ctx).Sites {
+		s.LeftBehind = append(s.LeftBehind, site.LeftBehind...)
+	}
+	s.WaitingFor = append(s.WaitingFor, s.LeftBehind...)
 	s.Done = len(s.WaitingFor) == 0
 	return s, err
 }

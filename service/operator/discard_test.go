@@ -3,6 +3,7 @@ package operator_test
 import (
 	"errors"
 	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,6 +113,18 @@ func TestDiscardWaitsForEveryNode(t *testing.T) {
 		}
 	}
 	c.third.SetFaults(erased)
+
+	failedOver, gone := erased, []string{"gone"}
+	failedOver.Sites = &kms.SitesAnswer{Sites: []kms.Site{{LeftBehind: gone}}}
+	for _, n := range []*servicetest.Node{c.Node, c.second, c.third} {
+		n.SetFaults(failedOver)
+	}
+	reseal()
+	if s := c.status(t).Discard; s.Done || !slices.Equal(s.WaitingFor, gone) || !slices.Equal(s.LeftBehind, gone) {
+		t.Fatalf("got %+v, want it to wait for the node that was left behind", s)
+	}
+
+	c.SetFaults(erased)
 	reseal()
 	c.third.SetFaults(servicetest.Faults{})
 	if s := c.status(t).Discard; !s.Done || s.WaitingFor != nil {

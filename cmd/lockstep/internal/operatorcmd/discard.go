@@ -3,6 +3,7 @@ package operatorcmd
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,9 +33,25 @@ func printOldKeys(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 		cli.Row(w, "NOTE", "the old shares still open older backups and saved states")
 	case d.DroppedAt != nil:
 		cli.Row(w, "KEYRING", "dropped; each node is rewriting its snapshots and log")
-		cli.Row(w, "WAITING FOR", strings.Join(d.WaitingFor, ", ")+" (each must be running and unsealed)")
+		printAwaitedNodes(w, d)
 	}
 	if d.Overdue {
 		cli.Row(w, "WARNING", cli.Advice(w, status.DiscardOverdue+": "+status.Advice["discard_overdue"]))
 	}
+}
+
+// printAwaitedNodes names the nodes that may still have the old keyring, and what each needs.
+func printAwaitedNodes(w io.Writer, d *ceremony.DiscardStatus) {
+	row := func(names []string, why string) {
+		if len(names) > 0 {
+			cli.Row(w, "WAITING FOR", strings.Join(names, ", ")+" ("+why+")")
+		}
+	}
+	explained := func(name string) bool {
+		return slices.Contains(d.LeftBehind, name) || slices.Contains(d.LowOnSpace, name)
+	}
+
+	row(slices.DeleteFunc(slices.Clone(d.WaitingFor), explained), "each must be running and unsealed")
+	row(d.LowOnSpace, "low on disk space: free some in data_dir")
+	row(d.LeftBehind, "left behind: rejoin, or remove if lost for good")
 }
