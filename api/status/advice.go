@@ -142,8 +142,9 @@ var Advice = map[string]string{
 	"discard_overdue": "once 'lockstep operator rekey status' shows no records to re-encrypt, replace the shares " +
 		"again: 'lockstep operator rekey', then 'lockstep operator rekey finish --discard-old-keyring'. If records " +
 		"remain, the leader's log says why",
-	"discard_waiting": "start and unseal {}, and read the log if this persists. If a machine is lost, erase its " +
-		"disk and remove the node. A node that has rejoined since keeps a saved state for 30 days",
+	"discard_waiting": "'lockstep operator rekey status' shows what each node needs. Read the log of {} if this " +
+		"persists. If a machine is lost, erase its disk and remove the node. A node that has rejoined since keeps a " +
+		"saved state for 30 days",
 	"config": "fix the reported problem, then run 'lockstep server --config FILE --check'",
 	"audit_damage": "keep the file and any copies of its records in other sinks; to check it again: " +
 		"'lockstep audit verify FILE'",
@@ -152,9 +153,9 @@ var Advice = map[string]string{
 		"'lockstep operator snapshot save FILE'",
 
 	BackupAhead: "if a restore rehearsal wrote it, only move its backups elsewhere. If another site has taken " +
-		"over, change nothing here, and rejoin this site there. Otherwise, a revert of the nodes or a failover " +
-		"lost the changes, so repeat any recent revocation or rekey: retired key shares work again. The backup is " +
-		"kept until you merge it completely: 'lockstep operator snapshot merge FILE'",
+		"over, change nothing here, and rejoin this site there. Otherwise, a revert of the nodes, a failover or a " +
+		"restore lost the changes, so repeat any recent revocation or rekey: retired key shares work again. The " +
+		"backup is kept until you merge it completely: 'lockstep operator snapshot merge FILE'",
 	"backup_none": "take one now, and store it on another machine: " + saveManually + ". This reminder ends with " +
 		"the first scheduled backup, which needs backup.schedule and backup.to on every node",
 	"backup_gone": "unless a job moved the file, check the destination (backup.to) and take a backup: " + saveManually,

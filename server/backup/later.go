@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -47,6 +48,10 @@ func (s *Schedule) findLater(ctx context.Context, restored *archive.Manifest) (n
 	if err != nil {
 		return s.noteUnchecked(ctx, err)
 	}
+	if len(files) == 0 { // It may be a bare mount point.
+		return []string{"Could not check for a later backup, because backup.to is empty."}
+	}
+
 	cluster := hex.EncodeToString(restored.ClusterID[:])
 	byEpoch := map[uint64][]archive.Name{}
 	for _, f := range files {
@@ -65,25 +70,49 @@ func (s *Schedule) findLater(ctx context.Context, restored *archive.Manifest) (n
 			advice = ", which may contain more keys or cancelled deletions. To keep those"
 		}
 		later, unreadable := s.latestOf(ctx, byEpoch[epoch], restored)
-		note(later, advice+", merge it after the restore and before you resume deletions")
+		for _, name := range later {
+			note(name, advice+", merge it after the restore and before you resume deletions")
+		}
 		note(unreadable, ", but cannot read it (the node's log has the cause)")
 	}
 	return notes
 }
 
-// latestOf returns the backup of one epoch with the latest state, and the last unreadable one. A name is "" unless that
-// backup is later than the restored one.
+// latestOf returns the backups of one epoch with the latest states, and the last unreadable one, provided that they are
+// later than the restored one. Reverted disks set the index back, so the last change and the highest index can be in
+// two backups.
 func (s *Schedule) latestOf(ctx context.Context, names []archive.Name, restored *archive.Manifest) (
-	later, unreadable string) {
-	latest := restored
+	later []string, unreadable string) {
+	var all []stored
 	for _, n := range names[max(0, len(names)-maxLaterCompared):] {
 		switch m, err := ReadManifest(ctx, s.Store, n.String()); {
-		case err == nil && (m.Epoch > latest.Epoch || m.Index > latest.Index):
-			later, latest = n.String(), m
-		case err == nil, errors.Is(err, fs.ErrNotExist):
+		case err == nil:
+			all = append(all, stored{Name: n, manifest: m})
+		case errors.Is(err, fs.ErrNotExist):
 		case n.Epoch > restored.Epoch || n.Made.After(restored.Time()):
 			s.Logger.WarnContext(ctx, "a backup cannot be read", "file", n.String(), "error", err)
 			unreadable = n.String()
+		}
+	}
+	if len(all) == 0 {
+		return nil, unreadable
+	}
+
+	highest := slices.MaxFunc(all, func(a, b stored) int { return cmp.Compare(a.manifest.Index, b.manifest.Index) })
+	last := slices.MaxFunc(all, func(a, b stored) int {
+		x, y := a.manifest, b.manifest
+		return cmp.Or(cmp.Compare(x.LogTime, y.LogTime), cmp.Compare(x.Index, y.Index))
+	})
+
+	covered := restored.Index
+	if last.Epoch > restored.Epoch || last.manifest.LogTime > restored.LogTime {
+		later = append(later, last.String())
+		covered = last.manifest.Index
+	}
+	if highest.manifest.Index > covered && highest.manifest.Digest != restored.Digest {
+		merged, _ := ReadMerges(ctx, s.Store, last.String()) // In doubt, the backup is named.
+		if !merged.Has(highest.manifest) {
+			later = append(later, highest.String())
 		}
 	}
 	return later, unreadable

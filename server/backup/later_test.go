@@ -5,14 +5,17 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // listing is a store that can only be listed.
@@ -102,6 +105,7 @@ func TestRestoreToEmptyNodesNeedsNoStore(t *testing.T) {
 		w := newWorld(t)
 		for want, list := range map[string]func() error{
 			"is denied":        func() error { return fs.ErrPermission },
+			"is empty":         func() error { return nil },
 			"does not respond": func() error { <-t.Context().Done(); return nil },
 		} {
 			if got := w.restoreBeside(listing{list: list}, w.saved); !strings.Contains(got, want) {
@@ -109,4 +113,118 @@ func TestRestoreToEmptyNodesNeedsNoStore(t *testing.T) {
 			}
 		}
 	})
+}
+
+// backUpTo writes a scheduled backup, and returns its name a minute later.
+func (w *world) backUpTo(dir store.Directory) string {
+	name := archive.Name{Cluster: w.keeper.ClusterID(), Epoch: w.State().Epoch(), Node: "a",
+		Made: time.UnixMilli(w.Now())}.String()
+	f, err := os.Create(filepath.Join(dir.Path, name))
+	w.must(err)
+	defer f.Close()
+
+	_, err = w.keeper.Write(f)
+	w.must(err)
+	w.Advance(time.Minute)
+	return name
+}
+
+func TestLaterBackupsAfterARevert(t *testing.T) {
+	w, dir := newWorld(t), store.Directory{Path: t.TempDir()}
+	lost := worldOf(t, w.Fork(t))
+	for range 10 {
+		lost.node.CreateKey(lost.Root)
+	}
+	higher := lost.backUpTo(dir)
+	w.Advance(time.Hour)
+	w.node.CreateKey(w.Root)
+	lower := w.backUpTo(dir)
+
+	names := func(f *archive.File, want ...string) {
+		t.Helper()
+		got := w.restoreBeside(dir, f)
+		missing := slices.ContainsFunc(want, func(name string) bool { return !strings.Contains(got, name) })
+		if missing || strings.Count(got, "later backup") != len(want) {
+			t.Errorf("the notes are %q, want %q", got, want)
+		}
+	}
+	names(lost.save(), lower)
+	names(w.save(), higher)
+	names(w.saved, lower, higher)
+
+	w.keeper.AfterMerge(t.Context(), lost.State(), true)
+	w.backUpTo(dir)
+	names(w.save())
+}
+
+// touch writes a record that no merge would recover.
+func (w *world) touch(k *backup.Keeper, kind fsm.Kind) {
+	write := fsm.Write{Kind: kind, ID: "*test", Revision: k.FSM.View().NextRevision(kind, "*test"), Body: []byte{0}}
+	if !kind.Clear() {
+		write.Term = 1
+	}
+	out, err := k.Propose(w.t.Context(),
+		&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(), Writes: []fsm.Write{write}})
+	if err != nil || out.Status != fsm.Applied {
+		w.t.Fatalf("got %+v, %v, want the write to be applied", out, err)
+	}
+}
+
+func TestReminderOfALaterBackup(t *testing.T) {
+	w, dir := newWorld(t), store.Directory{Path: t.TempDir()}
+	restore := func() *backup.Keeper {
+		empty := *w
+		empty.keeper = w.emptyCluster()
+		_, _, err := empty.keeper.RestoreSnapshot(t.Context(), empty.stageForRestore(w.saved), nil)
+		w.must(err)
+		empty.keeper.ClusterID = w.keeper.ClusterID
+		return empty.keeper
+	}
+	reminds := func(when string, k *backup.Keeper, want string) *backup.Schedule {
+		t.Helper()
+		s := &backup.Schedule{Keeper: k, Store: dir, Every: time.Nanosecond, Logger: k.Logger,
+			MayBackUp: func() (bool, bool) { return false, false }}
+		s.Look(t.Context())
+		if got := s.State(); got.Ahead != want || got.Trouble != "" {
+			t.Errorf("%s: got %+v, want %q to be ahead", when, got, want)
+		}
+		return s
+	}
+
+	w.backUpTo(dir)
+	w.touch(w.keeper, fsm.KindNode)
+	w.touch(w.keeper, fsm.KindAuditAnchor)
+	w.backUpTo(dir)
+	reminds("with the backups of an idle cluster", restore(), "")
+
+	w.node.CreateKey(w.Root)
+	later := w.backUpTo(dir)
+	w.must(os.Truncate(filepath.Join(dir.Path, w.backUpTo(dir)), 99))
+	k := restore()
+	w.touch(k, fsm.KindAuditAnchor)
+	reminds("with a later and a damaged backup", k, later)
+	k.AfterMerge(t.Context(), w.State(), false)
+	reminds("after a partial merge", k, later)
+	k.AfterMerge(t.Context(), w.State(), true)
+	reminds("after the merge", k, "")
+
+	k = restore()
+	w.Advance(29 * day)
+	w.touch(k, fsm.KindNode)
+	running := reminds("after 29 days", k, later)
+	w.Advance(day)
+	w.touch(k, fsm.KindNode)
+	if got := running.State().Ahead; got != "" {
+		t.Errorf("after 30 days: got %q, want no reminder", got)
+	}
+
+	running = reminds("after another restore", restore(), later)
+	w.rollBack()
+	reminds("after a rollback", w.keeper, "")
+
+	w.must(os.Remove(filepath.Join(dir.Path, later)))
+	running.Look(t.Context())
+	if got := running.State().Ahead; got != "" {
+		t.Errorf("without the file: got %q, want no reminder", got)
+	}
 }

@@ -68,6 +68,7 @@ type Schedule struct {
 	replaced       time.Time    // start of the last period in which a missing backup was replaced
 	manifests      map[store.File]stored
 	marks          marks
+	omissions      omissions
 	protected      map[archive.Name]bool // backups that retention must skip
 	awaited        map[archive.Name]bool // archived backups that must be read before they can expire
 	undecided      bool                  // whether a backup is beyond this node's state, which may only be lagging
@@ -81,6 +82,7 @@ type Schedule struct {
 	newest              stored    // the newest backup in the store; zero if none is known
 	last                stored    // like newest, but it may have left the store
 	ahead               []stored  // unmerged backups with changes that the cluster has lost, newest first
+	omitted             []stored  // backups that are later than the restored one, merged or not, newest first
 	lookingSince        time.Time // when the running look at the store began
 	unchecked           string    // why the last look was incomplete
 	extraFailure        string    // like failure, for a backup outside the schedule
@@ -144,12 +146,18 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 			a.DeletionDenied = true
 		}
 	}
-	if len(s.ahead) > 0 {
+
+	ahead := s.ahead
+	if len(s.omitted) > 0 && remindsOfOmitted(v) {
+		ahead = slices.Concat(ahead, s.omitted)
+	}
+	if len(ahead) > 0 {
 		known, _ := marksIn(v) // The reminder ends with the merge, not with the next look.
-		if i := slices.IndexFunc(s.ahead, func(b stored) bool { return !isMerged(v, known, b.manifest) }); i >= 0 {
-			a.Ahead = s.ahead[i].String()
+		if i := slices.IndexFunc(ahead, func(b stored) bool { return !isMerged(v, known, b.manifest) }); i >= 0 {
+			a.Ahead = ahead[i].String()
 		}
 	}
+
 	if a.Found > 0 && !strings.HasPrefix(s.To, store.Scheme) {
 		a.Destination = s.To
 	}
@@ -328,6 +336,10 @@ func (s *Schedule) look(ctx context.Context, own archive.Name, may bool) (st *in
 	}
 	all := s.readManifests(ctx, own, files)
 	incomplete = s.compare(ctx, all, may)
+	if err := s.findOmitted(ctx, own.Cluster, files); incomplete == nil {
+		incomplete = err
+	}
+
 	st = s.takeInventory(ctx, own, files)
 	s.recordOldest(own, st)
 	var newest stored

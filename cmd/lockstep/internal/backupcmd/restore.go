@@ -86,7 +86,7 @@ setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 			unsealed := answer.Restored && g.Unseal(cmd.Context(), meta.Addr, r.KeyShares)
 			err = a.Print(cli.WithAwaited(answer, meta),
 				func(w io.Writer) { printRestoreResult(w, answer, meta, unsealed) })
-			if answer.Restored && s.otherBackups != "" { // The restored cluster will not remind anyone.
+			if answer.Restored && s.otherBackups != "" { // The restored cluster reminds only of later ones.
 				fmt.Fprint(a.Err, "\n"+s.otherBackups)
 			}
 			if err == nil && !answer.Restored && answer.Unreadable > 0 {
