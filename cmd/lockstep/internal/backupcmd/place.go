@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -24,7 +25,7 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 ) {
 	c, file, err := a.findSnapshot(ctx, at)
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, nil, nil, adviseCopy(err, at)
 	}
 	f, s, err = readSnapshot(c, c.Size(), file, verify)
 	if verify && file != at && !errors.Is(err, archive.ErrLater) && (err != nil || !f.Manifest.IsLater()) {
@@ -37,6 +38,20 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 		return nil, nil, nil, errors.Join(err, c.Close())
 	}
 	return f, s, c.Close, nil
+}
+
+// adviseCopy adds advice to the error for a path that only the node's user may read.
+func adviseCopy(err error, at string) error {
+	_, local := errors.AsType[*fs.PathError](err)
+	if !local || !errors.Is(err, fs.ErrPermission) || os.Geteuid() <= 0 { // Neither root nor Windows needs sudo.
+		return err
+	}
+
+	// cp keeps the private modes. The name is new, because cp would put a directory inside an older copy.
+	name := time.Now().Format("copy-20060102-150405")
+	return fmt.Errorf(`%w: sudo would not find your profile, so make a private copy: "sudo cp -RH %s %s && sudo `+
+		`chown -R %d %[3]s". Repeat this command with %[3]s, then delete the copy. To copy only one backup, or `+
+		"from NFS, see docs/operations/backups.md", err, text.ShellWord(at), name, os.Geteuid())
 }
 
 // openToUpload opens and verifies a backup for a restore or a merge. These read its seal configuration, so they refuse
