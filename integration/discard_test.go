@@ -262,7 +262,15 @@ func TestDiscardNamesANodeWithoutSpace(t *testing.T) {
 			r.awaitOutput(status, "WAITING FOR "+full.Name+" (low on disk space")
 
 			space.Store(1 << 40)
-			r.awaitOutput(status, "discarded on every node")
+			r.c.Eventually(time.Minute, "the end of the discard", func(ctx context.Context) error {
+				if h, err := full.Client().Health(ctx); err == nil && h.Sealed { // It has missed the new keyring.
+					full.Unseal()
+				}
+				if s, err := r.c.Client().RekeyStatus(ctx); err != nil || !s.Discard.Done {
+					return notYet("%+v, %v", s, err)
+				}
+				return nil
+			})
 		})
 	}
 }
