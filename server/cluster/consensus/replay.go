@@ -29,7 +29,7 @@ func (n *Node) replay(upTo uint64) (*fsm.View, error) {
 		if _, body, err = n.snapshots.Open(kept[0].ID); err == nil {
 			err = state.RestoreBeside(body, n.fsm.View())
 		}
-		from = max(from, kept[0].Index+1)
+		from = kept[0].Index + 1 // If the log begins later, reading it fails.
 	} else if err == nil && from > 1 {
 		err = errors.New("no snapshot covers the entries before the start of the log")
 	}
