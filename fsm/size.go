@@ -19,12 +19,13 @@ func (v *View) Size() Size {
 	return Size{Bytes: v.t.recordBytes + records*recordFraming + int64(v.t.memos.Len())*memoSize, Records: records}
 }
 
-// BytesBeyond returns the size of the view's live records that the other view lacks.
-func (v *View) BytesBeyond(other *View) (size int64) {
+// SizeBeyond returns the size of the view's live records that the other view neither has nor has deleted.
+func (v *View) SizeBeyond(other *View) (size Size) {
 	for kind, table := range v.t.records {
 		table.All(func(id ID, e *entry) bool {
-			if there, ok := other.t.records[kind].Get(id); !e.deleted() && (!ok || there.deleted()) {
-				size += int64(len(id) + len(e.data))
+			if _, known := other.t.records[kind].Get(id); !e.deleted() && !known {
+				size.Bytes += int64(len(id) + len(e.data))
+				size.Records++
 			}
 			return true
 		})

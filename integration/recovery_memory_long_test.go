@@ -73,7 +73,7 @@ func (w *limitedCluster) wantEverySecret() {
 		n.WaitServing()
 		got, err := n.Client().GetSecret(background(w.t), &kms.GetSecretRequest{Name: name})
 		if err != nil || !bytes.Equal(got.Value, want) {
-			w.t.Fatalf("%s at %s: got another value or the error %v, want the value that was written", name, n.Name, err)
+			w.t.Fatalf("%s at %s: got another value or the error %v, want the original", name, n.Name, err)
 		}
 	}
 }

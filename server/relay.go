@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -53,6 +54,7 @@ func (e rpcError) RPCCode() string { return string(e.err.Code) }
 
 // registerPeerHandlers registers the handlers for calls from other nodes.
 func (n *node) registerPeerHandlers() {
+	rpc.Handle(n.transport, methodBudget, n.serveBudget)
 	n.transport.Handle(methodShare, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		defer secret.Wipe(payload)
 		arrived := time.Now()

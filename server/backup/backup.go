@@ -58,9 +58,12 @@ type Keeper struct {
 	Backups     *Schedule // nil if this node makes no scheduled backups
 	// KeepLeaseBound, if set, is called just before a restore replaces revocation_bound with next.
 	KeepLeaseBound func(ctx context.Context, next time.Duration) error
-	// Budgets returns the memory of the members that respond, by name. If it is nil, every backup fits.
-	Budgets func(context.Context) map[string]memory.Budget
+	// Budgets returns the memory of the members that respond, by name, and whether all did. If it is nil, every
+	// backup fits.
+	Budgets func(context.Context) (map[string]memory.Budget, bool)
 	budgets atomic.Pointer[budgets] // of the latest upload
+	// ShortOfMemory, if set, reports whether this node refuses to store new data.
+	ShortOfMemory func() bool
 
 	Name, Version, Partition string
 	PreviousDir              string // directory in which the state is saved before a restore; created on demand
@@ -463,7 +466,7 @@ func (k *Keeper) DropAbandoned(ctx context.Context) error {
 		abandoned = k.LogNow()-first.Stamp > abandonedAfter.Milliseconds()
 		return false
 	})
-	if abandoned {
+	if abandoned || k.idleUploadBlocksWrites() {
 		k.dropStagedParts(ctx, func(fsm.ID) bool { return true })
 	}
 	return nil

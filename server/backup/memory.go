@@ -19,16 +19,19 @@ import (
 // hold is refused before it reaches the log.
 
 const (
-	maxBudgetAge = 10 * time.Minute
-	freeingTime  = 30 * time.Second                      // A node holds a dropped upload until it has finished its current snapshot.
-	maxClaimed   = maxStagedParts * ceremony.StagedBytes // keeps a caller's sizes from overflowing
+	maxBudgetAge  = 10 * time.Minute
+	askAgainAfter = 10 * time.Second // if a member did not respond
+	maxIdleUpload = 5 * time.Minute  // while the node is short of memory
+	freeingTime   = 30 * time.Second // A node holds a dropped upload until it has finished its current snapshot.
+
+	maxClaimed = maxStagedParts * ceremony.StagedBytes // keeps a caller's sizes from overflowing
 )
 
 // budgets holds the members' memory, by name, as it was measured for one upload.
 type budgets struct {
-	stage    string
-	measured time.Time
-	members  map[string]memory.Budget
+	stage   string
+	expires time.Time
+	members map[string]memory.Budget
 }
 
 // demand is what an operation adds to the memory of each node.
@@ -64,15 +67,20 @@ func (k *Keeper) checkMemory(ctx context.Context, stage string, d demand) error 
 	}
 
 	known := k.budgets.Load()
-	if known != nil && known.stage == stage && time.Since(known.measured) < maxBudgetAge {
+	if known != nil && known.stage == stage && time.Now().Before(known.expires) {
 		if short, _ := d.shortage(known.members); len(short) == 0 {
 			return nil
 		}
 	}
 
 	ctx = context.WithoutCancel(ctx) // Otherwise the other parts could get a list without the other members.
-	members := k.Budgets(ctx)
-	k.budgets.Store(&budgets{stage: stage, members: members, measured: time.Now()})
+	members, complete := k.Budgets(ctx)
+	lifetime := askAgainAfter
+	if complete {
+		lifetime = maxBudgetAge
+	}
+	k.budgets.Store(&budgets{stage: stage, members: members, expires: time.Now().Add(lifetime)})
+
 	short, limit := d.shortage(members)
 	if len(short) == 0 {
 		return nil
@@ -108,15 +116,24 @@ func (d demand) limitFor(b memory.Budget) int64 {
 }
 
 func (d demand) refusal(nodes []string, limit int64) error {
-	what, remedy := "This backup needs", ""
-	switch {
-	case d.partial:
-		what = "The parts uploaded so far need"
-		remedy = " A newer 'lockstep' command reports the amount for the whole backup."
-	case d.drill:
+	what, settings, note := "This backup needs", "MemoryMax= or --memory", ""
+	if d.drill {
 		what = "A drill of this backup needs"
+		settings += ", and GOMEMLIMIT if it is set"
 	}
+	if d.partial {
+		what = "The parts uploaded so far need"
+		note = " A newer 'lockstep' command reports the amount for the whole backup."
+	}
+
 	return kms.Errorf(kms.CodeLimitExceeded, "%s a memory limit of %d MiB on %s %s. Nothing was changed. Raise the "+
-		"limit (MemoryMax=, --memory or GOMEMLIMIT), and try again.%s",
-		what, limit>>20, text.Plural(len(nodes), "node", "nodes"), strings.Join(nodes, ", "), remedy)
+		"limit (%s), and try again.%s",
+		what, limit>>20, text.Plural(len(nodes), "node", "nodes"), strings.Join(nodes, ", "), settings, note)
+}
+
+// idleUploadBlocksWrites reports whether an interrupted command has left an upload that fills the memory.
+func (k *Keeper) idleUploadBlocksWrites() bool {
+	v := k.FSM.View()
+	return v.StagedBytes() > memory.SmallBackup && k.LogNow()-v.StagedAt() > maxIdleUpload.Milliseconds() &&
+		k.ShortOfMemory != nil && k.ShortOfMemory()
 }

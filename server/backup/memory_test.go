@@ -16,8 +16,8 @@ const mib = 1 << 20
 
 // limitFollower gives the cluster a node with plenty of memory, and one with the given budget.
 func (w *world) limitFollower(b memory.Budget) {
-	w.keeper.Budgets = func(context.Context) map[string]memory.Budget {
-		return map[string]memory.Budget{"large": {Soft: 1 << 60, Hard: 1 << 60}, "small": b}
+	w.keeper.Budgets = func(context.Context) (map[string]memory.Budget, bool) {
+		return map[string]memory.Budget{"large": {Soft: 1 << 60, Hard: 1 << 60}, "small": b}, true
 	}
 }
 
@@ -46,7 +46,7 @@ func TestUploadMustFitIntoEveryNode(t *testing.T) {
 		"restore that fits":       {cgroup, part{Size: 90 * mib}, ""},
 		"large restore":           {cgroup, part{Size: 100 * mib}, "This backup needs a memory limit of 320"},
 		"many records":            {cgroup, part{Size: 90 * mib, Records: 10_000}, "320"},
-		"older node":              {older, part{Size: 100 * mib}, "384"},
+		"older node":              {older, part{Size: 90 * mib}, "384"},
 		"drill that fits":         {cgroup, part{Size: 80 * mib, Drill: true}, ""},
 		"large drill":             {cgroup, part{Size: 100 * mib, Drill: true}, "320"},
 		"restore with GOMEMLIMIT": {runtimeOnly, part{Size: 500 * mib}, ""},
@@ -112,4 +112,22 @@ func TestUploadWaitsWhileThePreviousOneIsFreed(t *testing.T) {
 	w.Advance(time.Minute)
 	_, err := w.keeper.StageSnapshot(t.Context(), part)
 	w.wantShortOfMemory(err, "64")
+}
+
+func TestIdleUploadGivesWayToWrites(t *testing.T) {
+	w := newWorld(t)
+	for i := range 7 {
+		_, err := w.keeper.StageSnapshot(t.Context(),
+			&ceremony.StageSnapshotRequest{Stage: stage(1), Part: i, Data: make([]byte, ceremony.StagedBytes)})
+		w.must(err)
+	}
+
+	for i, step := range []struct{ short, kept bool }{{true, true}, {false, true}, {true, false}} {
+		w.Advance(4 * time.Minute)
+		w.keeper.ShortOfMemory = func() bool { return step.short }
+		w.must(w.keeper.DropAbandoned(t.Context()))
+		if got := w.State().StagedBytes() > 0; got != step.kept {
+			t.Errorf("step %d: got kept = %t, want %t", i, got, step.kept)
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/service/approval"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -252,7 +253,7 @@ func (k *Keeper) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotReques
 	if err == nil {
 		backup := from.catalog.View()
 		if !q.DryRun && len(q.Keys)+len(q.Secrets) == 0 {
-			err = k.checkMemoryToOpen(ctx, which, backup.State().BytesBeyond(k.FSM.View()))
+			err = k.checkMemoryToOpen(ctx, which, memory.CostOf(backup.State().SizeBeyond(k.FSM.View())))
 		}
 		if err == nil {
 			keep, err = read(backup)

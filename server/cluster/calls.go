@@ -108,7 +108,6 @@ func (n *Node) register() {
 	n.registerLevels()
 	n.registerArrivals()
 	n.registerSites()
-	rpc.Handle(n.transport, methodBudget, membersOnly(n, n.serveBudget))
 	rpc.Handle(n.transport, methodStatus, func(_ context.Context, _ transport.Peer, _ empty) (statusAnswer, error) {
 		return n.status(), nil
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// This file estimates the memory of restores, merges and drills. server/DESIGN.md has the measurements.
+// This file estimates the memory of restores, merges and drills. server/DESIGN.md has the reasons.
 
 const (
 	// SmallBackup is the size up to which a backup takes no more memory than other requests, and is never refused.
@@ -51,7 +51,7 @@ func Measure(state *fsm.FSM) Budget {
 // Expect returns the budget that an idle node has with a state of the given size, regardless of its present load.
 func Expect(state fsm.Size) Budget {
 	b := readLimits()
-	b.Used = idleUse + rounded(state.Bytes) + state.Records*perRecord
+	b.Used = idleUse + CostOf(state)
 	return b
 }
 
@@ -66,12 +66,15 @@ func readLimits() Budget {
 	}
 
 	b := Budget{Soft: int64(limit) / 100 * runtimePercent}
-	b.Hard = b.Soft + max(0, sumSwap(os.DirFS("/"), true))
+	b.Hard = b.Soft + usableSwap(os.DirFS("/"), int64(limit))
 	if os.Getenv("GOMEMLIMIT") != "" {
 		b.Soft = min(b.Soft, debug.SetMemoryLimit(-1))
 	}
 	return b
 }
+
+// CostOf returns the most memory that stored records take.
+func CostOf(s fsm.Size) int64 { return rounded(s.Bytes) + s.Records*perRecord }
 
 // rounded returns the most memory that bodies take. The allocator rounds each up by as much as a quarter.
 func rounded(bytes int64) int64 { return bytes + bytes/4 }
@@ -87,10 +90,11 @@ func (b Budget) overhead(backup fsm.Size) int64 {
 // LimitToRestore returns the memory limit that the node needs to restore or merge a backup, or 0 if it has enough.
 // The node may be short of memory meanwhile.
 func (b Budget) LimitToRestore(backup fsm.Size) int64 {
+	besides := b.Used + b.overhead(backup) + min(backup.Bytes/2, logCache)
 	if b.Older {
-		return limitFor(b.Used+2*backup.Bytes, b.Hard/runtimePercent*100)
+		return limitFor(besides+2*backup.Bytes, b.Hard/runtimePercent*100)
 	}
-	return limitFor(b.Used+rounded(backup.Bytes)+b.overhead(backup)+min(backup.Bytes/2, logCache), b.Hard)
+	return limitFor(besides+rounded(backup.Bytes), b.Hard)
 }
 
 // LimitToDrill is like LimitToRestore, but leaves the node its usual room for garbage, which also covers the rounding.

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"strconv"
@@ -18,7 +19,7 @@ func Swap() int64 { return swapIn(os.DirFS("/")) }
 func swapIn(root fs.FS) int64 { return sumSwap(root, false) }
 
 func sumSwap(root fs.FS, withPrivate bool) (total int64) {
-	if forbidsSwap(root) {
+	if swapLimit(root) == 0 {
 		return 0
 	}
 	areas, err := fs.ReadFile(root, "proc/swaps")
@@ -37,18 +38,33 @@ func sumSwap(root fs.FS, withPrivate bool) (total int64) {
 	return total
 }
 
-// forbidsSwap reports whether this process's cgroup (version 2) or one above it may not swap.
-func forbidsSwap(root fs.FS) bool {
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // A system without cgroups forbids nothing.
-	_, group, found := strings.Cut("\n"+string(groups), "\n0::/")
+// usableSwap returns how much swap of any kind this process may use beyond its memory limit.
+func usableSwap(root fs.FS, memoryLimit int64) int64 {
+	withSwap := lowestLimit(root, ":memory:/", "sys/fs/cgroup/memory", "memory.memsw.limit_in_bytes") // version 1
+	return max(0, min(sumSwap(root, true), swapLimit(root), withSwap-memoryLimit))
+}
+
+// swapLimit returns the swap that this process's cgroup (version 2) allows.
+func swapLimit(root fs.FS) int64 {
+	return lowestLimit(root, "\n0::/", "sys/fs/cgroup", "memory.swap.max")
+}
+
+// lowestLimit returns the lowest number in a file of this process's cgroup and those above it. The hierarchy is the
+// text before the group's path in /proc/self/cgroup.
+func lowestLimit(root fs.FS, hierarchy, mount, file string) int64 {
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // A system without cgroups limits nothing.
+	_, group, found := strings.Cut("\n"+string(groups), hierarchy)
 	group, _, _ = strings.Cut(group, "\n")
+
+	lowest := int64(math.MaxInt64)
 	for ; found; group = path.Dir(group) {
-		if limit, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", group, "memory.swap.max")); string(limit) == "0\n" {
-			return true
+		text, _ := fs.ReadFile(root, path.Join(mount, group, file))
+		if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
+			lowest = min(lowest, limit)
 		}
 		found = group != path.Dir(group)
 	}
-	return false
+	return lowest
 }
 
 // isPrivate reports whether a block device is in memory or encrypted, or consists only of such devices.

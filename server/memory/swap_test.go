@@ -31,3 +31,24 @@ func TestSwap(t *testing.T) {
 	write("sys/fs/cgroup/memory.swap.max", "0\n")
 	expect("a container's cgroup forbids it", 0)
 }
+
+func TestUsableSwap(t *testing.T) {
+	for _, row := range []struct {
+		file, limit string
+		want        int64
+	}{
+		{"a/memory.swap.max", "max", 8192},
+		{"a/memory.swap.max", "100", 100},
+		{"memory/a/memory.memsw.limit_in_bytes", "1200", 200},
+		{"memory/memory.memsw.limit_in_bytes", "1000", 0},
+	} {
+		root := fstest.MapFS{
+			"proc/swaps":                {Data: []byte("/dev/zram0 partition 8 0 100\n")},
+			"proc/self/cgroup":          {Data: []byte("4:memory:/a\n0::/a\n")},
+			"sys/fs/cgroup/" + row.file: {Data: []byte(row.limit + "\n")},
+		}
+		if got := usableSwap(root, 1000); got != row.want {
+			t.Errorf("%s is %s: got %d, want %d", row.file, row.limit, got, row.want)
+		}
+	}
+}
