@@ -19,6 +19,7 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -32,6 +33,10 @@ import (
 const (
 	maxListed            = 1000 // maximum length of each list of differences in a response
 	maxConcurrentCommits = 32   // concurrent transactions, so that many share one log entry
+
+	// maxConcurrentBytes bounds the writes of those transactions. Each is copied several times on its way to the log,
+	// while the nodes also hold the backup.
+	maxConcurrentBytes = 1 << 20
 )
 
 // Bind registers the handlers for merges, rejoins and open items.
@@ -130,6 +135,14 @@ type plan struct {
 	partial        bool                  // the change is incomplete, so the step must be planned again after the commit
 }
 
+// weight returns the share of maxConcurrentBytes that a previewed plan takes.
+func (p *plan) weight() (bytes int64) {
+	for _, w := range p.Writes {
+		bytes += int64(len(w.Body))
+	}
+	return min(bytes, maxConcurrentBytes)
+}
+
 func (p *plan) noteAdded(what, name, format string, args ...any) {
 	p.added = append(p.added, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
 }
@@ -161,6 +174,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 	}
 	preview, done := m.newReport(), m.newReport()
 	m.previewedKeys, m.overlay = map[string]bool{}, overlay{}
+	weights := make([][]int64, len(stages))
 	for i, steps := range stages {
 		stages[i] = nil
 		for _, s := range steps {
@@ -171,6 +185,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 			preview.addPlan(p)
 			if len(p.Writes) > 0 || i >= remainderStage { // What remains depends on how the other steps end.
 				stages[i] = append(stages[i], s)
+				weights[i] = append(weights[i], p.weight())
 			} else {
 				done.addPlan(p)
 			}
@@ -180,14 +195,21 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 		return a, nil
 	}
 	m.previewedKeys, m.overlay = nil, nil
+	room := semaphore.NewWeighted(maxConcurrentBytes)
 	for stage, steps := range stages {
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(maxConcurrentCommits)
 		if stage == mountStage {
 			group.SetLimit(1) // Each mount is checked against all others, so parallel steps would conflict.
 		}
-		for _, s := range steps {
-			group.Go(func() error { return m.commit(ctx, s, done) })
+		for i, s := range steps {
+			group.Go(func() error {
+				if err := room.Acquire(ctx, weights[stage][i]); err != nil {
+					return err
+				}
+				defer room.Release(weights[stage][i])
+				return m.commit(ctx, s, done)
+			})
 		}
 		if err := group.Wait(); err != nil {
 			return nil, errUnfinished(err)
