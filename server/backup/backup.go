@@ -35,6 +35,7 @@ import (
 const (
 	stagedPartSize       = 128_000 // bytes in each record of a staged backup (one uploaded for a restore)
 	maxStagedParts       = 1 << 20 // limit on the parts of an uploaded backup; more than fit in a node's memory
+	maxPartAttempts      = 3       // attempts to write or delete a part
 	maxListedDifferences = 1000    // limit on the differences in each list of a response
 
 	abandonedAfter = 24 * time.Hour
@@ -162,8 +163,8 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 		q.Data = q.Data[len(part):]
 		writing.Go(func() {
 			id := stage.PartID(uint32(q.Part*each + i))
-			outcomes[i], errs[i] = k.write(ctx, "restore.staged", nil,
-				fsm.Write{Kind: fsm.KindStaged, ID: id, Revision: k.FSM.View().NextRevision(fsm.KindStaged, id), Body: part})
+			outcomes[i], errs[i] = k.writeParts(ctx, "restore.staged",
+				fsm.Write{Kind: fsm.KindStaged, ID: id, Body: part})
 		})
 	}
 	writing.Wait()
@@ -201,6 +202,22 @@ func (k *Keeper) write(ctx context.Context, event string, guards []fsm.Guard, wr
 		return out, kms.Errorf(kms.CodeConflict, "The cluster rejected the backup: %s.", out.Detail)
 	}
 	return out, nil
+}
+
+// writeParts is like write, but chooses the revisions. It tries again if they have become stale, which happens once
+// many uploads have filled the cap on tombstones: each deletion then raises the floor.
+func (k *Keeper) writeParts(ctx context.Context, event string, writes ...fsm.Write) (fsm.Outcome, error) {
+	for attempt := 1; ; attempt++ {
+		v := k.FSM.View()
+		for i, w := range writes {
+			writes[i].Revision = v.NextRevision(w.Kind, w.ID)
+		}
+
+		out, err := k.write(ctx, event, nil, writes...)
+		if err == nil || out.Status != fsm.Stale || attempt == maxPartAttempts || k.FSM.Wait(ctx, out.Index) != nil {
+			return out, err
+		}
+	}
 }
 
 // RestoreSnapshot implements gate.Cluster. It verifies the whole backup and saves the current state before it changes
@@ -489,17 +506,17 @@ func (k *Keeper) dropStagedParts(ctx context.Context, which func(fsm.ID) bool) (
 	var writes []fsm.Write
 	v.Ascend(fsm.KindStaged, "", func(id fsm.ID, _ fsm.Record) bool {
 		if which(id) {
-			writes = append(writes, fsm.Write{Kind: fsm.KindStaged, ID: id, Revision: v.NextRevision(fsm.KindStaged, id), Delete: true, Body: []byte{0}})
+			writes = append(writes, fsm.Write{Kind: fsm.KindStaged, ID: id, Delete: true, Body: []byte{0}})
 		}
 		return true
 	})
 	if len(writes) > 0 {
-		writes = append(writes, fsm.Write{Kind: fsm.KindRestore, ID: fsm.BroughtID, Revision: v.NextRevision(fsm.KindRestore, fsm.BroughtID), Body: []byte{0}})
+		writes = append(writes, fsm.Write{Kind: fsm.KindRestore, ID: fsm.BroughtID, Body: []byte{0}})
 	}
 	for len(writes) > 0 {
 		some := writes[:min(len(writes), fsm.MaxWrites)]
 		writes = writes[len(some):]
-		out, err := k.write(ctx, "restore.dropped", nil, some...)
+		out, err := k.writeParts(ctx, "restore.dropped", some...)
 		if err != nil {
 			k.Logger.WarnContext(ctx, "the staged parts of a backup could not be removed; the next restore will "+
 				"remove them", "error", err)

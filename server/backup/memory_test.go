@@ -3,13 +3,17 @@ package backup_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/memory"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 const mib = 1 << 20
@@ -130,4 +134,41 @@ func TestIdleUploadGivesWayToWrites(t *testing.T) {
 			t.Errorf("step %d: got kept = %t, want %t", i, got, step.kept)
 		}
 	}
+}
+
+// After a restore, revisions stay just above the floor, which rises once there are too many tombstones.
+func TestManyPartsAreDroppedAfterARestore(t *testing.T) {
+	w := newWorld(t)
+	w.rollBack()
+	for i := range fsm.MaxTombstones + 2*fsm.MaxWrites {
+		_, err := w.keeper.StageSnapshot(t.Context(),
+			&ceremony.StageSnapshotRequest{Stage: stage(1), Part: i, Data: []byte{1}})
+		w.must(err)
+	}
+
+	_, err := w.keeper.StageSnapshot(t.Context(), &ceremony.StageSnapshotRequest{Stage: stage(2), Data: []byte{1}})
+	if got := w.State().StagedBytes(); err != nil || got != 1 {
+		t.Errorf("got %v and %d staged bytes, want only the byte of the new upload", err, got)
+	}
+}
+
+func TestMergeBoundsTheBytesInFlight(t *testing.T) {
+	w := newWorld(t)
+	for i := range 16 {
+		w.putSecret(fmt.Sprint("kv/", i), slices.Repeat([]string{strings.Repeat("x", 30_000)}, 8)...)
+	}
+	later := w.rollBack()
+
+	var inFlight atomic.Int32
+	slowLog := func(*fsm.Txn) {
+		defer inFlight.Add(-1)
+		if got := inFlight.Add(1); got > 4 {
+			t.Errorf("%d secrets of 240 KB are proposed at once, want at most 4", got)
+		}
+		<-time.After(20 * time.Millisecond)
+	}
+	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged, BeforePropose: slowLog})
+
+	_, err := w.tryMerge(later, ceremony.MergeSnapshotRequest{Yes: true})
+	w.must(err)
 }
