@@ -109,6 +109,7 @@ func TestPagesNameCommands(t *testing.T) {
 	all := pages(t)
 	delete(all, "../../CHANGELOG.md") // The changelog names removed commands.
 	for path, text := range all {
+		text = strings.ReplaceAll(text, "sudo -u lockstep ", "") // That names the user.
 		validate := func(commands *regexp.Regexp, part string, whole bool) {
 			for _, found := range commands.FindAllStringSubmatch(part, -1) {
 				seen++
