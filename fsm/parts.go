@@ -3,6 +3,8 @@ package fsm
 import (
 	"strings"
 	"sync/atomic"
+
+	"github.com/lockstep-kms/lockstep/storage"
 )
 
 // A restore builds the new state while the old one still holds the staged parts, which have the same bytes. The parts
@@ -26,6 +28,17 @@ func (e *entry) forKind(kind Kind) *entry {
 	p := new(part)
 	p.pieces.Store(&[]string{e.body()})
 	return &entry{revision: e.revision, stamp: e.stamp, data: strings.Clone(e.header()), part: p}
+}
+
+// freeParts rebuilds the tree of the parts after the last one is deleted. The two halves of a tree node that was split
+// share an array. So a half with only old tombstones, which never changes, would keep the other's parts in memory.
+func (s *state) freeParts() {
+	rebuilt := storage.NewTreeOfStrings[ID, *entry]()
+	s.records[KindStaged].All(func(id ID, e *entry) bool {
+		rebuilt.Load(id, e)
+		return true
+	})
+	s.records[KindStaged] = rebuilt
 }
 
 // partSharer follows a restorer through a staged snapshot, and rebuilds each part from the new records.

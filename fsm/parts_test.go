@@ -115,3 +115,23 @@ func TestSizeIsThatOfABackup(t *testing.T) {
 		t.Errorf("got %d bytes, want about %d", got, want)
 	}
 }
+
+func TestDeletedPartsAreFreed(t *testing.T) {
+	n := newNode(t)
+	n.commit(Applied, txn(1, levelWrite(NewestLevel, 1)))
+	before := liveHeap()
+
+	for stage := range byte(8) {
+		for _, body := range [][]byte{make([]byte, largeBody), {0}} {
+			for i := range uint32(largeBodies) {
+				id := StageID{stage * 77}.PartID(i)
+				w := Write{Kind: KindStaged, ID: id, Revision: n.index + 1, Body: body, Delete: len(body) == 1}
+				n.commit(Applied, Txn{ID: TxnID{5, byte(n.index >> 8), byte(n.index)}, Event: "e", Writes: []Write{w}})
+			}
+		}
+	}
+
+	n.log = nil
+	wantNoCopy(t, "deleted parts", before)
+	runtime.KeepAlive(n)
+}

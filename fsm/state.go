@@ -349,6 +349,9 @@ func (s *state) setEntry(kind Kind, id ID, e *entry) (old *entry, replaced bool)
 		s.removeDerived(kind, id, old)
 	}
 	s.addDerived(kind, id, e)
+	if replaced && old.part != nil && s.stagedBytes == 0 {
+		s.freeParts()
+	}
 	return old, replaced
 }
 
