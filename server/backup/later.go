@@ -109,7 +109,11 @@ func (s *Schedule) latestOf(ctx context.Context, names []archive.Name, restored 
 		later = append(later, last.String())
 		covered = last.manifest.Index
 	}
-	if highest.manifest.Index > covered && highest.manifest.Digest != restored.Digest {
+	h := highest.manifest
+	contained := h.Epoch == restored.Epoch && h.Index <= restored.Index && h.LogTime <= restored.LogTime
+	if h.Index > covered && !contained {
+		ctx, cancel := context.WithTimeout(ctx, laterSearchTime/3) // A large backup must not cost the other notes.
+		defer cancel()
 		merged, _ := ReadMerges(ctx, s.Store, last.String()) // In doubt, the backup is named.
 		if !merged.Has(highest.manifest) {
 			later = append(later, highest.String())
