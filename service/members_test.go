@@ -105,6 +105,9 @@ var fieldValues = map[string]any{
 	"CreateRoleRequest.ClaimTags": map[string]string{"job": "nomad_job_id"},
 	"UpdateRoleRequest.ClaimTags": &map[string]string{"job": "nomad_job_id"},
 
+	"StageSnapshotRequest.Size":    654321,
+	"StageSnapshotRequest.Records": 54321,
+
 	"Lifetime": new(67),
 	"Uses":     new(68),
 

@@ -24,6 +24,8 @@ var requestBounds = []string{
 	"The key has %d versions, which is the limit for keys from Vault",
 	// Collections are in memory, and time out.
 	"Shares are being collected",
+	// The size of one backup. A node has its own reminder for the size of its state.
+	"%s a memory limit of",
 }
 
 func read(t *testing.T, path string) string {

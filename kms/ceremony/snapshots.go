@@ -36,11 +36,11 @@ type (
 
 		// The total size of all parts in bytes. If it is set, a backup that does not fit into the nodes' memory is
 		// refused at its first part. Nodes before release 7 refuse this field and the next two.
-		Size int64 `json:"size,omitempty"`
+		Size int64 `json:"size,omitempty" is:"noted"`
 		// The number of records in the backup, according to its manifest.
-		Records int64 `json:"records,omitempty"`
+		Records int64 `json:"records,omitempty" is:"noted"`
 		// The upload is for a drill, so refuse it if it would leave a node short of memory.
-		Drill bool `json:"drill,omitempty"`
+		Drill bool `json:"drill,omitempty" is:"noted"`
 	}
 
 	// RestoreSnapshotRequest replaces the cluster's state with a backup that was uploaded (staged) before. Afterwards

@@ -21,7 +21,7 @@ import (
 const (
 	maxBudgetAge  = 10 * time.Minute
 	askAgainAfter = 10 * time.Second // if a member did not respond
-	maxIdleUpload = 5 * time.Minute  // while the node is short of memory
+	maxIdleUpload = 15 * time.Minute // while the node is short of memory
 	freeingTime   = 30 * time.Second // A node holds a dropped upload until it has finished its current snapshot.
 
 	maxClaimed = maxStagedParts * ceremony.StagedBytes // keeps a caller's sizes from overflowing
@@ -32,6 +32,16 @@ type budgets struct {
 	stage   string
 	expires time.Time
 	members map[string]memory.Budget
+}
+
+// discountUpload corrects a later measurement. That includes the upload's buffers, which the estimate adds again.
+func (b *budgets) discountUpload(later map[string]memory.Budget) {
+	for name, now := range later {
+		if before, ok := b.members[name]; ok {
+			now.Used = min(now.Used, before.Used)
+			later[name] = now
+		}
+	}
 }
 
 // demand is what an operation adds to the memory of each node.
@@ -75,6 +85,10 @@ func (k *Keeper) checkMemory(ctx context.Context, stage string, d demand) error 
 
 	ctx = context.WithoutCancel(ctx) // Otherwise the other parts could get a list without the other members.
 	members, complete := k.Budgets(ctx)
+	if known != nil && known.stage == stage && time.Since(known.expires) < time.Minute {
+		known.discountUpload(members)
+	}
+
 	lifetime := askAgainAfter
 	if complete {
 		lifetime = maxBudgetAge

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -127,7 +128,7 @@ func TestIdleUploadGivesWayToWrites(t *testing.T) {
 	}
 
 	for i, step := range []struct{ short, kept bool }{{true, true}, {false, true}, {true, false}} {
-		w.Advance(4 * time.Minute)
+		w.Advance(10 * time.Minute)
 		w.keeper.ShortOfMemory = func() bool { return step.short }
 		w.must(w.keeper.DropAbandoned(t.Context()))
 		if got := w.State().StagedBytes() > 0; got != step.kept {
@@ -171,4 +172,20 @@ func TestMergeBoundsTheBytesInFlight(t *testing.T) {
 
 	_, err := w.tryMerge(later, ceremony.MergeSnapshotRequest{Yes: true})
 	w.must(err)
+}
+
+func TestSilentMemberIsAskedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		send := func(members map[string]memory.Budget) error {
+			<-time.After(11 * time.Second)
+			w.keeper.Budgets = func(context.Context) (map[string]memory.Budget, bool) { return members, false }
+			_, err := w.keeper.StageSnapshot(t.Context(),
+				&ceremony.StageSnapshotRequest{Stage: stage(1), Data: []byte{1}, Size: 5 * mib})
+			return err
+		}
+
+		w.must(send(map[string]memory.Budget{"own": {Hard: 10 * mib}}))
+		w.wantShortOfMemory(send(map[string]memory.Budget{"own": {Used: 5 * mib, Hard: 10 * mib}, "small": {}}), "64")
+	})
 }
