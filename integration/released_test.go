@@ -311,6 +311,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 	c, n := oldNode(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) { s.Clock = clock },
 		Config: func(_ int, cfg *config.Node) { configureForRelease(t, release, proxy, cfg) }})
 	k := unpackKept(t, archive, n.Dir)
+	check(t, os.Chtimes(filepath.Join(n.Dir, "audit.jsonl"), k.Time, k.Time)) // Midnight has passed since.
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	onlyDiscarded := release >= 6 && filepath.Base(archive) == "log.tar.gz" // one snapshot, and no log before it

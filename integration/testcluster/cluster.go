@@ -166,6 +166,7 @@ func (n *Node) configure() {
 		CertFile: n.file("node.pem"), KeyFile: n.file("node-key.pem")}.Flags()
 	cfg["dev"] = "true"
 	cfg["log-level"] = "debug"
+	cfg["audit-max-age"] = "0s" // Tests read the audit file, which would be rotated at midnight UTC.
 	if lean := os.Getenv(launch.LeanHTTP); lean != "" {
 		cfg["lean-http"] = lean
 	}
