@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/storage"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // useDefaultTiming gives all nodes the timeouts of a real server.
@@ -164,6 +166,13 @@ func (c *simCluster) timeToLeader(old *testNode) time.Duration {
 	c.t.Helper()
 	c.kill(old.name)
 	begun := time.Now()
+
+	// A split vote is repeated after up to two election timeouts, which can be most of the harness's patience.
+	leads := func(n *testNode) bool { return n.r.Status().Leader }
+	for time.Since(begun) < 4*old.timing.ElectionTimeout && !slices.ContainsFunc(c.running(), leads) {
+		transport.Pause(context.Background(), 5*time.Millisecond)
+	}
+
 	c.leader(old.name)
 	return time.Since(begun)
 }
@@ -193,7 +202,7 @@ func TestElectionOnSlowDisks(t *testing.T) {
 					if seed%2 == 1 { // The slow nodes then lack an entry, and cannot be elected.
 						leader.put("last")
 					}
-					took = append(took, c.timeToLeader(leader)) // The harness waits for 30 s at most.
+					took = append(took, c.timeToLeader(leader)) // This fails if it takes too long.
 				})
 			}
 			t.Log(took)
@@ -242,14 +251,14 @@ func TestVoteForACandidateThatWasPromotedUnseen(t *testing.T) {
 		must(first.r.raft.DemoteVoter(promoted.server().ID, 0, 0))
 		c.writeEverywhere("all know of the demotion")
 		c.raft.SetFaults(func(m rafttest.Message) rafttest.Fate {
-			return lose(m.To == behind.name && m.Kind == rafttest.Entries)
+			// This outlasts the leader, because a request that it has sent may arrive after its death.
+			return lose(m.From == first.name && m.To == behind.name && m.Kind == rafttest.Entries)
 		})
 		must(first.r.raft.AddVoter(promoted.server().ID, promoted.server().Address, 0, 0))
 		first.put("with its vote")
 		c.kill(first.name)
-		c.raft.SetFaults(nil)
 		if leader := c.leader(first.name); leader != promoted {
-			t.Errorf("%s leads", leader.name)
+			t.Errorf("got the leader %s, want %s", leader.name, promoted.name)
 		}
 	})
 }
