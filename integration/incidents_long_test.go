@@ -123,9 +123,13 @@ func diskFills(in *incident) {
 	copyTree(t, n.Dir+"/.", disk)
 	n.Config.DataDir, n.Config.Audit.File = filepath.Join(disk, "data"), filepath.Join(disk, "audit.jsonl")
 	in.scheduleBackups(daily)
-	if in.c.Leader() != n {
-		in.must("operator transfer-leader " + n.Name)
-	}
+	in.poll(n.Name+" leads", func(context.Context) error { // It cannot while its directory counts as a copy.
+		if in.c.Leader() == n {
+			return nil
+		}
+		said, _ := in.run("operator transfer-leader " + n.Name)
+		return notYet("%s", said)
+	})
 	pid, filler := n.PID(), filepath.Join(disk, "filler")
 	if err := os.WriteFile(filler, make([]byte, 128<<20), 0o600); err == nil {
 		t.Fatal("the disk is not full")

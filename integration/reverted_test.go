@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"reflect"
@@ -9,11 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/offline"
+	"github.com/lockstep-kms/lockstep/storage"
 )
 
 // reverted is a cluster whose first two machines have returned to disk images. Only the third has the newest keys.
@@ -48,6 +52,7 @@ func startReverted(t *testing.T, o testcluster.Options) *reverted {
 
 	r.firstLost = r.addKeys(r.keeper, 1)
 	r.lastLost = r.addKeys(r.keeper, lostKeys-1)
+	r.awaitRemembered()
 	r.halt(r.others...)
 	check(t, r.keeper.Stop())
 
@@ -56,6 +61,37 @@ func startReverted(t *testing.T, o testcluster.Options) *reverted {
 	}
 	c.EndInvariants()
 	return r
+}
+
+// awaitRemembered waits until the keeper has stored that the others have applied the entries that they will lose. They
+// report that only once a second, and it decides whether they keep their votes after the revert.
+func (r *reverted) awaitRemembered() {
+	type progress struct {
+		Applied uint64 `cbor:"4,keyasint"`
+	}
+	var stored struct {
+		Others []progress `cbor:"7,keyasint"`
+	}
+	behind := func(p progress) bool { return p.Applied < r.lastLost }
+	dir := r.t.TempDir()
+
+	r.c.Eventually(30*time.Second, "the keeper remembers the others' progress", func(context.Context) error {
+		files, err := chaos.ReadFiles(filepath.Join(r.keeper.DataDir(), "raft"))
+		check(r.t, errors.Join(err, files.Put(dir)))
+
+		log, err := storage.OpenLog(dir, storage.LogOptions{})
+		if err != nil { // The keeper wrote during the copy.
+			return notYet("%v", err)
+		}
+		defer log.Close()
+
+		note, err := log.GetNote("lockstep.memory")
+		check(r.t, errors.Join(err, cbor.Unmarshal(note, &stored)))
+		if len(stored.Others) < len(r.others) || slices.ContainsFunc(stored.Others, behind) {
+			return notYet("got %+v, want entry %d for each", stored.Others, r.lastLost)
+		}
+		return nil
+	})
 }
 
 // halt kills the nodes if it can, because a leader that stops hands over, and so uses up a term.
