@@ -91,6 +91,13 @@ var Advice = map[string]string{
 		"docs/operations/recovery.md",
 	"unwell": "check that {} is running, and read its log",
 
+	peerNetwork: "repair the firewall, DNS or certificates: every node must be able to open new connections to the " +
+		"peer address of every other. Until then, do not stop or restart a node, because the cluster may be running " +
+		"on connections that it cannot open again",
+	dataDirMissing: "do not stop or restart a node yet, because memory may hold the only copy of the keys. First take " +
+		"a backup: " + saveManually + ". Then restart and unseal one affected node at a time, and wait until " +
+		"'lockstep doctor' no longer names it",
+
 	"cut_off": "restore the link or the other site; no other action is needed. Do not restart these nodes: a " +
 		"restarted node does not serve until it reaches a leader",
 	"site_no_leader": "if only the link is down, wait for it. If the voting site is lost, make sure that it stays " +

@@ -25,6 +25,7 @@ var (
 
 // causes is in the order in which an operator should act. Topics that are not listed come at the empty one.
 var causes = []cause{
+	{topic: dataDirMissing}, // Other advice may include a restart.
 	// While a node cannot be queried or cannot write, a failover would be premature.
 	{topic: "wrong_host"},
 	{topic: "expired"},
@@ -33,6 +34,8 @@ var causes = []cause{
 	{"audit_blocked", []string{"space"}, auditSymptoms},
 	{"digest_split", []string{"told:digest_split"}, []string{"no_quorum"}},
 	{"emptied", nil, append([]string{"told:membership"}, quorumSymptoms...)},
+	{isolated, []string{peerNetwork}, []string{sealedAndIsolated, "disconnected", "unwell", "unheard", "bearing",
+		"no_lease", "no_quorum", "behind"}},
 	{"site_no_leader", nil, quorumSymptoms},
 	{"no_leader", nil, quorumSymptoms},
 	{"not_joined", joinDetails, []string{"unheard"}},
@@ -44,6 +47,7 @@ var causes = []cause{
 	{topic: "site_alone"},
 	{topic: "all_empty"},
 	{topic: "sealed"},
+	{topic: peerNetwork},
 	{"left_behind", []string{"superseded", "unfenced", "unmerged", "bearing"},
 		[]string{"former_address", "told:schedule_held", "switching"}},
 	{topic: "superseded"},

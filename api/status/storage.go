@@ -12,6 +12,8 @@ import (
 // lowMemoryShare is the share of the limit at which the alert LockstepMemoryLow fires.
 const lowMemoryShare = 0.8
 
+const dataDirMissing = "data_dir_missing"
+
 const someAccountFull = "an account is full or nearly so: to see which, read the node's log or pass --metrics-token"
 
 // judgeStorage warns about a node that is short of memory, and about full accounts.
