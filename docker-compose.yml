@@ -1,11 +1,11 @@
 # Runs three nodes on one machine, with mutual TLS between them, TLS on the API, and separate volumes for each node.
-# Follow docs/deploy/containers.md to create the certificates and set the required variables.
+# Follow docs/deploy/containers.md to create the certificates, and .env with the required variables.
 # This file works with both docker-compose 1.29 and Compose v2.
 x-node: &node
   build: .
   image: lockstep:local
   # The containers run with your group ID, but not your user ID, so that they can read the private keys in ./certs.
-  user: "65532:${LOCKSTEP_GID:?export LOCKSTEP_GID=$$(id -g)}"
+  user: "65532:${LOCKSTEP_GID:?run bash deploy/certs.sh}"
   restart: unless-stopped
   stop_grace_period: 30s # allows time for stop_delay and a graceful shutdown
   ulimits:
@@ -25,8 +25,8 @@ x-environment: &environment
   LOCKSTEP_PEERS: node-0=node-0:8300,node-1=node-1:8300,node-2=node-2:8300
   LOCKSTEP_PEER_TLS_CA_FILE: /certs/ca.pem
   LOCKSTEP_API_TLS_CA_FILE: /certs/ca.pem
-  LOCKSTEP_INIT_TOKEN: ${LOCKSTEP_INIT_TOKEN:?export LOCKSTEP_INIT_TOKEN with 16 or more characters}
-  LOCKSTEP_METRICS_TOKEN: # from your environment; without it the API serves no metrics
+  LOCKSTEP_INIT_TOKEN: ${LOCKSTEP_INIT_TOKEN:?run bash deploy/certs.sh}
+  LOCKSTEP_METRICS_TOKEN: # from .env or your environment; without it the API serves no metrics
   # for the health check, which is a client of the node's own API
   LOCKSTEP_ADDR: https://127.0.0.1:8200
   LOCKSTEP_CACERT: /certs/ca.pem

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Makes the certificates of the compose cluster in ./certs: a CA, and for each node one certificate
 # for the other nodes and one for the API. Also generates the metrics token and the backup directory.
-# Existing files are kept.
+# Adds the variables that Compose needs to .env. Existing files and variables are kept.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 umask 077
 mkdir -p certs
 lockstep=dist/lockstep
-[ -e certs/ca.pem ] || "$lockstep" cert ca --out certs
+first_run=false
+[ -e certs/ca.pem ] || { "$lockstep" cert ca --out certs; first_run=true; }
 for node in node-0 node-1 node-2; do
   [ -e "certs/$node.pem" ] || "$lockstep" cert node "$node" --host "$node" --ca certs --out certs
   [ -e "certs/$node-api.pem" ] || "$lockstep" cert server "$node-api" --host "$node" --host localhost --host 127.0.0.1 --ca certs --out certs
@@ -18,7 +19,46 @@ done
 chmod 0750 certs
 chmod 0644 certs/ca.pem certs/node-?.pem certs/node-?-api.pem
 chmod 0640 certs/node-?-key.pem certs/node-?-api-key.pem
-if ! grep -Eqs '^ *(export +)?LOCKSTEP_BACKUP_DIR *=' .env; then printf '\nLOCKSTEP_BACKUP_DIR=./backups\n' >>.env; fi
+
+lacks() { ! grep -Eqs "^ *(export +)?$1 *=" .env; }
+append() {
+  if [ -s .env ] && [ -n "$(tail -c1 .env)" ]; then echo >>.env; fi
+  echo "$1" >>.env
+}
+# containers lists the containers of this directory. Compose versions differ in whether they resolve symbolic links.
+containers() {
+  for dir in "$PWD" "$(pwd -P)"; do
+    docker ps -aq --filter "label=com.docker.compose.project.working_dir=$dir" \
+      --filter "label=com.docker.compose.project${COMPOSE_PROJECT_NAME:+=$COMPOSE_PROJECT_NAME}" \
+      --filter label=com.docker.compose.service=node-0 || return
+  done
+}
+
+# Existing containers keep their values, even a missing token: after any change, 'up' would recreate and seal them.
+values=
+if ! ids=$(containers 2>/dev/null) && ! $first_run; then
+  if lacks LOCKSTEP_INIT_TOKEN; then
+    echo "certs.sh: .env is incomplete, because 'docker ps' failed. Run this script again with access to Docker." >&2
+  fi
+elif [ -n "$ids" ]; then
+  values=$(docker inspect -f '{{range .Config.Env}}{{println .}}{{end}}LOCKSTEP_GID={{.Config.User}}' "${ids%%$'\n'*}" |
+    sed 's/^LOCKSTEP_GID=.*:/LOCKSTEP_GID=/')
+else
+  values="LOCKSTEP_GID=${LOCKSTEP_GID:-$(id -g)}
+LOCKSTEP_INIT_TOKEN=${LOCKSTEP_INIT_TOKEN:-$(od -An -N16 -tx1 /dev/urandom | tr -d ' \n')}
+LOCKSTEP_METRICS_TOKEN=${LOCKSTEP_METRICS_TOKEN:-$(cat certs/metrics-token)}"
+fi
+
+if [ -e .env ] && ! chmod 0600 .env; then values=; fi # Others could read the tokens.
+while IFS= read -r line; do
+  name=${line%%=*}
+  lacks "$name" || continue
+  case $line in
+  *[\'\\]* | *\$\{*) echo "certs.sh: add $name to .env yourself, because its value needs escaping." >&2 ;;
+  *) append "$name='${line#*=}'" ;;
+  esac
+done < <(grep -E '^LOCKSTEP_(GID|INIT_TOKEN|METRICS_TOKEN)=' <<<"$values")
+if lacks LOCKSTEP_BACKUP_DIR; then append LOCKSTEP_BACKUP_DIR=./backups; fi
 if grep -qx 'LOCKSTEP_BACKUP_DIR=./backups' .env; then
   mkdir -p backups
   chmod g+rwx backups || echo "certs.sh: backups will fail unless your group can write to $PWD/backups" >&2
