@@ -457,7 +457,7 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 	}
 	r, err := c.cfg.HTTP.Do(q)
 	if err != nil {
-		return err
+		return n.nameProxy(err)
 	}
 	defer r.Body.Close()
 	o.meta.Index, o.meta.RequestID = r.Header.Get(wire.HeaderIndex), r.Header.Get(wire.HeaderRequestID)
@@ -494,7 +494,8 @@ func responseError(n *node, r *http.Response, body []byte) error {
 	var in wire.ErrorBody
 	if err := json.Unmarshal(body, &in); err != nil || in.Error.Code == "" {
 		in.Error = wire.ErrorDetail{Code: kms.CodeUnavailable, Reason: "not_a_node",
-			Message: fmt.Sprintf("%s returned %s, which is not a Lockstep response.", n.baseURL, r.Status)}
+			Message: fmt.Sprintf("%s returned %s, which is not a Lockstep response%s.", n.baseURL, r.Status,
+				n.proxyNote())}
 		if r.StatusCode < 500 {
 			in.Error.Code = kms.CodeInvalidRequest
 		}

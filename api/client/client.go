@@ -103,6 +103,8 @@ type Client struct {
 type node struct {
 	baseURL string
 	index   int // index in Client.nodes
+
+	proxy func(*http.Request) (*url.URL, error) // only for error messages; nil with Config.HTTP
 }
 
 // Error is an error response from a node. It unwraps to the *kms.Error.
@@ -196,6 +198,10 @@ func New(c Config) (*Client, error) {
 		cl.cfg.UserAgent = "lockstep-client"
 	}
 	if cl.cfg.HTTP == nil {
+		for _, n := range cl.nodes {
+			n.proxy = http.ProxyFromEnvironment
+		}
+
 		cl.cfg.HTTP = &http.Client{
 			Transport: &http.Transport{
 				Proxy:               http.ProxyFromEnvironment,
