@@ -392,7 +392,7 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	defer clear(key)
-	pair, err := tls.X509KeyPair(certs, key)
+	pair, err := ParsePair(certs, key)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("certificate %s with key %s: %w", certFile, keyFile, err)
 	}

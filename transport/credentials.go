@@ -1,11 +1,14 @@
 package transport
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // CheckNode validates the named node's certificate by the same rules that its peers apply. A bad certificate is then
@@ -29,6 +32,28 @@ func CheckNode(name string, cert tls.Certificate, cas *x509.CertPool) error {
 		}
 	}
 	return nil
+}
+
+// ParsePair is like tls.X509KeyPair, but names two mistakes that it reports as a damaged or mismatched key.
+func ParsePair(certs, key []byte) (tls.Certificate, error) {
+	pair, err := tls.X509KeyPair(certs, key)
+	if err == nil {
+		return pair, nil
+	}
+
+	if bytes.Contains(key, []byte("BEGIN ENCRYPTED PRIVATE KEY")) || bytes.Contains(key, []byte("4,ENCRYPTED")) {
+		return pair, errors.New("the key is encrypted with a passphrase, which is not supported: decrypt it with " +
+			"'openssl pkey -in KEY -out NEW'")
+	}
+
+	all, _ := text.Certificates(certs)
+	for i := 1; i < len(all); i++ {
+		if _, wrong := tls.X509KeyPair(CertPEM(all[i]), key); wrong == nil {
+			return pair, errors.New("the certificates are in the wrong order: put the certificate of this key first, " +
+				"followed by its issuers")
+		}
+	}
+	return pair, err
 }
 
 func parseChain(chain [][]byte) ([]*x509.Certificate, error) {

@@ -94,7 +94,7 @@ func tlsFromEnv() (*tls.Config, error) {
 		pair, err := tls.X509KeyPair(cert, key)
 		if err != nil {
 			return nil, fmt.Errorf("client: set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a "+
-				"certificate and its key: %w", err)
+				"certificate (first in its file) and its key (without a passphrase): %w", err)
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}
