@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"io/fs"
 	"net/http"
@@ -136,10 +138,12 @@ func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) err
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	u := &upload{Bucket: b, ctx: ctx, name: name}
+	u := &upload{Bucket: b, ctx: ctx, name: name, sum: sha256.New()}
 	err := write(u)
 	if err == nil {
-		err = u.finish()
+		if err = u.finish(); err != nil && !errors.Is(err, context.DeadlineExceeded) && u.isStored() {
+			err = nil
+		}
 	}
 	if err != nil {
 		return errors.Join(err, u.abort())
@@ -162,9 +166,12 @@ type upload struct {
 	id    *string // multipart upload id; nil until there is more than one part
 	parts []types.CompletedPart
 	buf   []byte
+	sum   hash.Hash // of all that was written
 }
 
 func (u *upload) Write(p []byte) (n int, err error) {
+	u.sum.Write(p)
+
 	for len(p) > 0 {
 		if len(u.buf) == partSize {
 			if err := u.send(); err != nil {
@@ -225,6 +232,21 @@ func (u *upload) finish() error {
 		_, err := call(u.ctx, u.Bucket, u.name, u.client.CompleteMultipartUpload, in)
 		return err
 	})
+}
+
+// isStored reports whether the bucket has exactly the bytes that were written. A service can store a file and still
+// respond with an error. The SDK's retry then fails because the file exists, or because the upload has ended.
+func (u *upload) isStored() bool {
+	u.buf = nil // Reading needs a buffer of its own.
+	c, err := u.Open(u.ctx, u.name)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+
+	stored := sha256.New()
+	_, err = io.Copy(stored, io.NewSectionReader(c, 0, c.Size()))
+	return err == nil && bytes.Equal(stored.Sum(nil), u.sum.Sum(nil))
 }
 
 // abort discards the parts that were uploaded. It also runs while the node is stopping.

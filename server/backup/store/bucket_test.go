@@ -8,9 +8,11 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -175,5 +177,46 @@ func TestBucketWhenKilled(t *testing.T) {
 	testKilledPut(t, b, true, s.Env()...)
 	if _, uploads := s.Keys(); len(uploads) != 0 {
 		t.Errorf("unfinished uploads stay: %q", uploads)
+	}
+}
+
+// The first attempt to finish an upload stores a file and returns 500. The retry finds that the file exists.
+func TestUploadIsStoredDespiteAnError(t *testing.T) {
+	for name, tt := range map[string]struct {
+		size   int
+		rival  string // what another writer stores instead
+		wanted error
+	}{"one part": {size: 5}, "two parts": {size: partSize + 5}, "another's file": {5, "rival", fs.ErrExist}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := s3test.Start(t)
+			var stored atomic.Bool
+			s.Intercept(func(w http.ResponseWriter, q *http.Request) bool {
+				if q.Header.Get("If-None-Match") == "" {
+					return false
+				}
+				if stored.Swap(true) {
+					http.Error(w, "<Error><Code>PreconditionFailed</Code></Error>", http.StatusPreconditionFailed)
+					return true
+				}
+
+				q = q.Clone(q.Context())
+				q.Header.Del("If-None-Match")
+				if tt.rival != "" {
+					q.Body = io.NopCloser(strings.NewReader(tt.rival))
+				}
+				s.ServeHTTP(httptest.NewRecorder(), q)
+				http.Error(w, "<Error><Code>InternalError</Code></Error>", http.StatusInternalServerError)
+				return true
+			})
+
+			checked := false
+			write := func(w io.Writer) error { _, err := w.Write(make([]byte, tt.size)); return err }
+			check := func(io.ReaderAt, int64) error { checked = true; return nil }
+			err := bucket(t, s).Put(t.Context(), "a", write, check)
+			if objects, _ := s.Keys(); !errors.Is(err, tt.wanted) || checked != (err == nil) || len(objects) != 1 {
+				t.Errorf("got %v, checked: %t, files %q; want %v and one file", err, checked, objects, tt.wanted)
+			}
+		})
 	}
 }
