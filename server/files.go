@@ -9,11 +9,14 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/sink"
+	"github.com/lockstep-kms/lockstep/internal/awsenv"
 	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -21,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -143,7 +147,7 @@ func readCredentials(f config.TLSFiles) (*credentials, error) {
 			return nil, err
 		}
 		defer clear(key)
-		if c.cert, err = tls.X509KeyPair(certs, key); err != nil {
+		if c.cert, err = transport.ParsePair(certs, key); err != nil {
 			return nil, fmt.Errorf("certificate %s with key %s: %w", f.CertFile, f.KeyFile, err)
 		}
 		c.incompleteErr = checkPEMComplete(f.CertFile, certs)
@@ -204,6 +208,23 @@ func (f *configFiles) warnings(cfg config.Node, now time.Time) (all []string) {
 			all = append(all, fmt.Sprintf("proxy_from_environment: %v", err))
 		}
 	}
+	return append(all, awsProfileWarnings(cfg, os.Getenv)...)
+}
+
+// awsProfileWarnings names the settings whose requests do not go where the AWS profile says.
+func awsProfileWarnings(cfg config.Node, env awsenv.Env) (all []string) {
+	add := func(setting, warning string) {
+		if warning != "" {
+			all = append(all, setting+": "+warning)
+		}
+	}
+
+	if strings.HasPrefix(cfg.Backup.To, store.Scheme) {
+		add("backup.to", env.ProfileWarning("S3", true))
+	}
+	if key, ok := strings.CutPrefix(cfg.AutoUnseal, provider.SchemeKMS); ok {
+		add("auto_unseal", env.ProfileWarning("KMS", !strings.HasPrefix(key, "arn:")))
+	}
 	return all
 }
 
@@ -245,18 +266,18 @@ func (f *configFiles) expiries() (all []metrics.Certificate) {
 		return nil
 	}
 	first := map[string]*x509.Certificate{}
-	add := func(name string, chain [][]byte) {
-		for _, der := range chain {
-			c, err := x509.ParseCertificate(der)
-			if err == nil && (first[name] == nil || c.NotAfter.Before(first[name].NotAfter)) {
+	add := func(name string, certs []*x509.Certificate) {
+		for _, c := range certs {
+			if first[name] == nil || c.NotAfter.Before(first[name].NotAfter) {
 				first[name] = c
 			}
 		}
 	}
 	both := func(name string, c *credentials) {
 		if c != nil {
-			add(name, c.cert.Certificate)
-			add(name+"_ca", c.cas)
+			chain := parseCertificates(c.cert.Certificate)
+			add(name, chain)
+			add(name+"_ca", casInUse(parseCertificates(c.cas), chain, name == "peer"))
 		}
 	}
 	both("api", f.api.Load())
@@ -266,11 +287,53 @@ func (f *configFiles) expiries() (all []metrics.Certificate) {
 		both("audit", c)
 	}
 	if c := f.keyStores.Load(); c != nil {
-		add("key_store", c.cert.Certificate)
+		add("key_store", parseCertificates(c.cert.Certificate))
 	}
 	for _, name := range slices.Sorted(maps.Keys(first)) {
 		all = append(all, metrics.Certificate{Name: name, NotBefore: first[name].NotBefore,
 			NotAfter: first[name].NotAfter})
+	}
+	return all
+}
+
+// casInUse returns the CAs of a bundle whose expiry matters. Between peers, that is the issuer of the node's own chain,
+// because every node reports its own. Other parties may use any CA that has not expired.
+func casInUse(bundle, chain []*x509.Certificate, peers bool) (used []*x509.Certificate) {
+	var issuer *x509.Certificate
+	for _, ca := range bundle {
+		issued := func(c *x509.Certificate) bool { // An old and a new CA often have the same name.
+			return bytes.Equal(c.RawIssuer, ca.RawSubject) &&
+				(len(c.AuthorityKeyId) == 0 || bytes.Equal(c.AuthorityKeyId, ca.SubjectKeyId))
+		}
+		if slices.ContainsFunc(chain, issued) && (issuer == nil || ca.NotAfter.After(issuer.NotAfter)) {
+			issuer = ca
+		}
+
+		renews := func(c *x509.Certificate) bool {
+			return c.NotAfter.After(ca.NotAfter) && bytes.Equal(c.RawSubjectPublicKeyInfo, ca.RawSubjectPublicKeyInfo)
+		}
+		if time.Now().Before(ca.NotAfter) && !slices.ContainsFunc(bundle, renews) {
+			used = append(used, ca)
+		}
+	}
+
+	switch {
+	case issuer != nil && peers:
+		return []*x509.Certificate{issuer}
+	case issuer != nil:
+		return append(used, issuer)
+	case used == nil:
+		return bundle
+	}
+	return used
+}
+
+// parseCertificates skips what it cannot parse.
+func parseCertificates(ders [][]byte) (all []*x509.Certificate) {
+	for _, der := range ders {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			all = append(all, c)
+		}
 	}
 	return all
 }

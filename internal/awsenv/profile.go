@@ -10,6 +10,31 @@ import (
 	"unicode"
 )
 
+// ProfileIgnored is part of every ProfileWarning.
+const ProfileIgnored = "only credentials are read from the AWS profile"
+
+// ProfileWarning returns a warning if the profile would send AWS's own tools to another endpoint or region of a service
+// such as "S3", and otherwise "". usesRegion is false if the region comes from elsewhere, such as an ARN.
+func (env Env) ProfileWarning(service string, usesRegion bool) string {
+	name := cmp.Or(env("AWS_PROFILE"), "default")
+	p, _ := env.profile(name) // Credentials reports a file that cannot be read.
+
+	var ignored []string
+	if cmp.Or(p["endpoint_url"], p[strings.ToLower(service)+".endpoint_url"]) != "" && env.Endpoint(service) == "" {
+		ignored = append(ignored,
+			"requests go to Amazon and not to its endpoint_url (set AWS_ENDPOINT_URL_"+service+")")
+	}
+	region := cmp.Or(env("AWS_REGION"), env("AWS_DEFAULT_REGION"), p["region"], env.Region())
+	if usesRegion && region != env.Region() {
+		ignored = append(ignored, "the region is "+env.Region()+" and not "+region+" (set AWS_REGION)")
+	}
+
+	if ignored == nil {
+		return ""
+	}
+	return ProfileIgnored + " " + name + ", so " + strings.Join(ignored, ", and ")
+}
+
 // profile returns a profile's settings from AWS's config and credentials files. The credentials file takes precedence.
 // The SDK's config module could do this too, but it would link in the client for the instance metadata service.
 func (env Env) profile(name string) (map[string]string, error) {
@@ -32,26 +57,37 @@ func (env Env) profile(name string) (map[string]string, error) {
 			maps.Copy(settings, section(string(raw), name))
 		}
 		maps.Copy(settings, section(string(raw), f.section))
+		if services := settings["services"]; services != "" {
+			maps.Copy(settings, section(string(raw), "services "+services))
+		}
 	}
 	return settings, nil
 }
 
-// section returns the settings of one section of an INI file. It skips settings that are nested under another setting.
+// section returns the settings of one section of an INI file. A nested setting has the name PARENT.NAME.
 func section(file, name string) map[string]string {
 	settings := map[string]string{}
-	inside, nested := false, false
+	inside, parent := false, ""
 	for raw := range strings.Lines(strings.TrimPrefix(file, "\uFEFF")) {
 		line := strings.TrimSpace(raw)
+		key, value, _ := strings.Cut(line, "=")
+		key = strings.ToLower(strings.TrimSpace(key))
+		value = strings.TrimSpace(value)
+
 		switch {
 		case line == "" || line[0] == '#' || line[0] == ';':
 		case line[0] == '[':
 			title, _, _ := strings.Cut(line[1:], "]")
-			inside, nested = strings.Join(strings.Fields(title), " ") == name, false
-		case nested && raw[0] != line[0]:
+			inside = strings.Join(strings.Fields(title), " ") == name
+			parent = ""
+		case parent != "" && raw[0] != line[0]:
+			settings[parent+key] = value
 		case inside:
-			key, value, _ := strings.Cut(line, "=")
-			value = strings.TrimSpace(value)
-			settings[strings.ToLower(strings.TrimSpace(key))], nested = value, value == ""
+			settings[key] = value
+			parent = ""
+			if value == "" {
+				parent = key + "."
+			}
 		}
 	}
 	return settings
