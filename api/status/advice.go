@@ -18,6 +18,9 @@ func ForSite(advice, site string) string {
 	return strings.ReplaceAll(advice, rejoinAnySite, sitename.Rejoin(site))
 }
 
+// SetProfile begins a command in advice. A caller that knows the profile's name replaces the last word.
+const SetProfile = "lockstep profile set PROFILE"
+
 // DiscardOverdue is the finding for a rekey that has not discarded the old keyring in time.
 const DiscardOverdue = "the old keyring was not dropped within an hour, so the current shares may open backups that " +
 	"contain it"
@@ -44,6 +47,11 @@ var Advice = map[string]string{
 		"node's configuration, and restart the nodes whose configuration changed",
 	"unknown_ca": "the node is running, but its API certificate is from a CA that you do not trust. Check " +
 		"LOCKSTEP_CACERT, or renew the certificate with the right CA: 'lockstep cert renew FILE --ca DIR'",
+	"proxy": "add the nodes' hosts to NO_PROXY, so that this machine connects to them directly. If they are " +
+		"reachable only through the proxy, check that it allows their ports, and that the nodes are running",
+	"no_member": "this is not a member, and every member has responded. If you removed the node, stop it if it " +
+		"still runs, and drop its address from your profile (or LOCKSTEP_ADDR): '" + SetProfile + " --addr {}'. " +
+		"If you are adding the node, start it, and read its log",
 	"sealed":    "submit the threshold number of key shares: 'lockstep operator unseal --cluster'",
 	"told":      "follow the advice in the node's message; its log has the details",
 	"behind":    "wait for the node to catch up; if it does not, check its disk and network",
@@ -95,8 +103,7 @@ var Advice = map[string]string{
 		"peer address of every other. Until then, do not stop or restart a node, because the cluster may be running " +
 		"on connections that it cannot open again",
 	dataDirMissing: "do not stop or restart a node yet, because memory may hold the only copy of the keys. First take " +
-		"a backup: " + saveManually + ". Then restart and unseal one affected node at a time, and wait until " +
-		"'lockstep doctor' no longer names it",
+		"a backup: " + saveManually + ". Then see \"A deleted data directory\" in docs/operations/recovery.md",
 
 	"cut_off": "restore the link or the other site; no other action is needed. Do not restart these nodes: a " +
 		"restarted node does not serve until it reaches a leader",
@@ -218,6 +225,9 @@ var Advice = map[string]string{
 	"disk": "if the data disk is full, free up space. If the node does not recover within a minute, as after a " +
 		"failed sync or another disk error, check the disk, then restart and unseal the node",
 
+	"own_cluster": "this empty node has formed a cluster of its own, and will not join the one that has the keys. Do " +
+		"not initialize it. Stop it, add the other nodes to its peers setting, and move the contents of its data_dir " +
+		"aside. Then start it, and run 'lockstep operator unseal --cluster'",
 	"not_joined": "an empty node joins the existing cluster automatically, usually within 15 seconds. Then run " +
 		"'lockstep operator unseal --cluster'. If it does not join, its log gives the reason",
 

@@ -30,6 +30,7 @@ var causes = []cause{
 	{topic: "wrong_host"},
 	{topic: "expired"},
 	{topic: "unknown_ca"},
+	{topic: "proxy"},
 	{"disk", []string{"space"}, []string{"no_quorum", "no_lease", "unheard", "bearing", "behind", "disconnected"}},
 	{"audit_blocked", []string{"space"}, auditSymptoms},
 	{"digest_split", []string{"told:digest_split"}, []string{"no_quorum"}},
@@ -38,6 +39,7 @@ var causes = []cause{
 		"no_lease", "no_quorum", "behind"}},
 	{"site_no_leader", nil, quorumSymptoms},
 	{"no_leader", nil, quorumSymptoms},
+	{"own_cluster", []string{"bearing"}, []string{"leaders", "site_leaders", "unheard", "behind"}},
 	{"not_joined", joinDetails, []string{"unheard"}},
 	{"not_initialized", joinDetails, nil},
 	{"site_empty", joinDetails, nil},
@@ -55,6 +57,7 @@ var causes = []cause{
 	{"unreachable", []string{"bearing"}, []string{"unheard"}},
 	{"unwell", []string{"bearing"}, []string{"unheard"}},
 	{"needed", []string{"bearing"}, []string{"unheard"}},
+	{topic: "no_member"},
 	{"no_vote", []string{"bearing"}, nil},
 	{"joining", []string{"bearing"}, nil},
 	{topic: "unmerged"},
@@ -71,11 +74,13 @@ var causes = []cause{
 // topic says what a finding is about. It is finer than the check, whose names must stay as they are.
 func (r *Report) topic(f kms.Finding) string { return cmp.Or(r.topics[f.Text], f.Check) }
 
-func (r *Report) setLastTopic(topic string) {
+func (r *Report) setLastTopic(topic string) { r.setTopic(r.Findings[len(r.Findings)-1], topic) }
+
+func (r *Report) setTopic(f kms.Finding, topic string) {
 	if r.topics == nil {
 		r.topics = map[string]string{}
 	}
-	r.topics[r.Findings[len(r.Findings)-1].Text] = topic
+	r.topics[f.Text] = topic
 }
 
 // Causes reduces findings to one for each cause. The first is the operator's next step.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -45,6 +46,16 @@ func InEmptyCluster(h *wire.HealthAnswer) bool {
 	return !h.Initialized && (h.Leader || h.LagSeconds >= 0)
 }
 
+// inOwnCluster reports whether a node is in an empty cluster beside the one that has the data. A node forms such a
+// cluster if its peers setting names no node with data, and then never asks to join another.
+func (r *Report) inOwnCluster(h *wire.HealthAnswer) bool {
+	sameLeader := func(n *Reported) bool {
+		return n.Health != nil && n.Health.Initialized && n.Health.LeaderName == h.LeaderName
+	}
+	return InEmptyCluster(h) && h.LeaderName != "" && len(r.census().current) > 0 &&
+		!slices.ContainsFunc(r.Nodes, sameLeader)
+}
+
 // emptyNodeAdvice selects the advice for a node without data. Nothing else may advise a restore or init. Both need
 // proof that no node has data, so a node that does not respond rules them out.
 func (r *Report) emptyNodeAdvice(h *wire.HealthAnswer) string {
@@ -52,6 +63,8 @@ func (r *Report) emptyNodeAdvice(h *wire.HealthAnswer) string {
 		return slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health != nil && is(n.Health) })
 	}
 	switch c := r.census(); {
+	case r.inOwnCluster(h):
+		return "own_cluster"
 	case len(c.current) > 0:
 		return "not_joined"
 	case r.mayBeRebuilt(h):
@@ -70,7 +83,8 @@ func (r *Report) emptyNodeAdvice(h *wire.HealthAnswer) string {
 func (r *Report) hasLeader() bool {
 	return slices.ContainsFunc(r.Nodes, func(n *Reported) bool {
 		h := n.Health
-		return h != nil && !n.LeftBehind && !h.CutOff && (h.Leader || h.LeaderName != "" || h.CanWrite)
+		return h != nil && !n.LeftBehind && !h.CutOff && (h.Leader || h.LeaderName != "" || h.CanWrite) &&
+			!r.inOwnCluster(h)
 	})
 }
 
@@ -89,6 +103,10 @@ func (r *Report) judgeUnreachable(n *Reported) {
 	}
 	r.Warn("unreachable", "%s is not responding: %s", n.Addr, n.Error)
 	says := func(words string) bool { return strings.Contains(n.Error, words) }
+	// If other nodes respond, a proxy may merely report that this one is down.
+	proxyFails := says("Forbidden") || says("Proxy Authentication") || says("proxyconnect") ||
+		len(r.census().silent) == len(r.Nodes)
+
 	switch u, err := url.Parse(n.Addr); {
 	case says("certificate has expired"):
 		r.replaceLastAdvice("certificate")
@@ -97,6 +115,8 @@ func (r *Report) judgeUnreachable(n *Reported) {
 		r.replaceLastAdvice("wrong_host", u.Hostname())
 	case says("signed by unknown authority"):
 		r.replaceLastAdvice("unknown_ca")
+	case says("NO_PROXY") && proxyFails:
+		r.replaceLastAdvice("proxy")
 	case !r.hasLeader(), r.mostNodesUnreachable(), r.mayMissSite():
 		r.replaceLastAdvice("needed")
 		if c := r.census(); c.members > 0 && len(c.current) >= c.members { // Every member has responded.
@@ -140,8 +160,43 @@ func (r *Report) nameUnreachable(m kms.Member) {
 	}
 }
 
-// JudgeUnasked looks at the members whose addresses were not queried. It warns about those that are down or sealed.
+// adviseFormerMembers corrects the advice for addresses that belong to no member, as after a removal. Nodes that a
+// failover left behind are no members either, but must be kept.
+func (r *Report) adviseFormerMembers(members []kms.Member) {
+	var addrs, removed []string
+	heard := map[string]bool{}
+	for _, n := range r.Nodes {
+		switch h := n.Health; {
+		case h == nil:
+		case slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == h.Name }):
+			addrs = append(addrs, n.Addr)
+			heard[h.Name] = true
+		case h.Initialized && !n.LeftBehind && !IsQuarantined(h) && hasWarning(h, wire.WarningMembership):
+			removed = append(removed, h.Name)
+		}
+	}
+
+	// A member that has not responded may be behind any of the other addresses.
+	if !r.Writes || len(heard) == 0 || len(heard) < len(members) || r.mayMissSite() {
+		return
+	}
+
+	advice := strings.ReplaceAll(Advice["no_member"], "{}", text.ShellWord(strings.Join(addrs, ",")))
+	for i, f := range r.Findings {
+		subject, _, _ := strings.Cut(strings.Replace(f.Text, ": ", " ", 1), " ")
+		silent := slices.Contains([]string{"unreachable", "needed", "former_address"}, r.topic(f))
+		if silent || slices.Contains(removed, subject) {
+			r.Findings[i].Advice = advice
+			r.setTopic(f, "no_member")
+		}
+	}
+}
+
+// JudgeUnasked compares the members with the queried addresses. It warns about members that were not queried and are
+// down or sealed.
 func (r *Report) JudgeUnasked(members []kms.Member) {
+	r.adviseFormerMembers(members)
+
 	for _, m := range members {
 		r.unasked = r.unasked || !r.Asked(m)
 		switch {

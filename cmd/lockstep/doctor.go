@@ -16,6 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/internal/awsenv"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -61,14 +63,15 @@ change the exit status.`,
 			} else {
 				d.Recommended = nil
 			}
+			a.nameProfile(d)
 			if causes := d.Causes(); len(causes) > 0 {
 				d.NextStep = &causes[0]
 			}
 			if err := a.Print(d, func(w io.Writer) { printDiagnosis(w, d) }); err != nil {
 				return err
 			}
-			if n := len(d.Findings); n > 0 {
-				return fmt.Errorf("problems found: %d", n)
+			if len(d.Findings) > 0 {
+				return a.countProblems(*d)
 			}
 			if production && d.Incomplete {
 				return fmt.Errorf("checks that could not be run: %d", len(d.Hidden))
@@ -84,6 +87,29 @@ change the exit status.`,
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
 		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites", "ListOpenItems", "ListAccounts",
 		"GetClusterStatus", "ListApprovals", "DestructionStatus"))
+}
+
+// nameProfile puts the name of the profile in use into the advice.
+func (a commands) nameProfile(d *statuscmd.Diagnosis) {
+	for i, f := range d.Findings {
+		if !strings.Contains(f.Advice, status.SetProfile) {
+			continue
+		}
+
+		if name, _, _ := a.Profile(); name != "" {
+			d.Findings[i].Advice = strings.Replace(f.Advice, "PROFILE", text.ShellWord(name), 1)
+		}
+	}
+}
+
+// countProblems counts what was printed: the findings in JSON, and otherwise the causes.
+func (a commands) countProblems(d statuscmd.Diagnosis) error {
+	if a.WantsJSON() {
+		return fmt.Errorf("problems found: %d", len(d.Findings))
+	}
+
+	d.Reminders = nil // They are no problems.
+	return fmt.Errorf("problems found: %d", len(d.Causes()))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (*statuscmd.Diagnosis, error) {
@@ -137,7 +163,9 @@ func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg config.Node) error {
 		warnings = append(warnings, err.Error())
 	}
 	for _, text := range warnings {
-		if strings.Contains(text, "certificate") {
+		if strings.Contains(text, awsenv.ProfileIgnored) { // The destination in use may be the intended one.
+			d.Reminders = append(d.Reminders, kms.Finding{Check: "config", Text: text, Advice: status.Advice["config"]})
+		} else if strings.Contains(text, "certificate") {
 			addFinding(d, "certificate", text)
 		} else {
 			addFinding(d, "config", text)

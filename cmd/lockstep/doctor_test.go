@@ -78,7 +78,7 @@ func TestDoctor(t *testing.T) {
 	n.members.Members[2].Voter, n.members.Members[2].Demoted = false, true
 	code, stdout, stderr = lockstep(t, env, "", "doctor")
 	if code != 1 || !strings.Contains(stdout, "'lockstep operator promote node-2'") ||
-		stderr != "lockstep: problems found: 2\n" {
+		stderr != "lockstep: problems found: 1\n" {
 		t.Errorf("%d %q %q", code, stdout, stderr)
 	}
 	n.members.Members[2].Voter, n.members.Members[2].Demoted = true, false

@@ -1,0 +1,77 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// causesOf judges the nodes at https://a, https://b and so on. Each is a health response, or the text of an error.
+func causesOf(members []kms.Member, nodes ...any) []kms.Finding {
+	r := new(Report)
+	for i, state := range nodes {
+		name := string(rune('a' + i))
+		n := Node{Addr: "https://" + name}
+		if h, ok := state.(wire.HealthAnswer); ok {
+			h.Name = name
+			n.Health = &h
+		} else {
+			n.Error = state.(string)
+		}
+		r.Nodes = append(r.Nodes, &Reported{Node: n})
+	}
+
+	r.Judge(time.Unix(1, 0))
+	if members != nil {
+		r.JudgeUnasked(members)
+		r.JudgeMembers(members)
+	}
+	return r.Causes(r.Findings)
+}
+
+func wantNextStep(t *testing.T, name string, got []kms.Finding, want, not string) {
+	t.Helper()
+	if len(got) == 0 || !strings.Contains(got[0].Advice, want) || strings.Contains(fmt.Sprint(got), not) {
+		t.Errorf("%s: got %v, want %q first and no %q", name, got, want, not)
+	}
+}
+
+var ledByB = wire.HealthAnswer{Initialized: true, LeaderName: "b", CanWrite: true, CanServeCrypto: true}
+
+func TestEmptyNodeWithAClusterOfItsOwn(t *testing.T) {
+	own := wire.HealthAnswer{Reason: "not_initialized", Leader: true, LeaderName: "a", Members: 1, Voters: 1}
+	joining := wire.HealthAnswer{Reason: "not_initialized", LeaderName: "b"}
+	alone := wire.HealthAnswer{Initialized: true, Reason: "no_lease", Members: 3, Voters: 3}
+	leader := ledByB
+	leader.Leader = true
+
+	wantNextStep(t, "beside a cluster", causesOf(nil, own, leader, ledByB), "to its peers setting", "election")
+	wantNextStep(t, "joining", causesOf(nil, joining, leader, ledByB), "automatically", "of its own")
+	wantNextStep(t, "no majority", causesOf(nil, own, alone, "refused"), "reconnect https://c", "operator remove")
+	wantNextStep(t, "no node has data", causesOf(nil, own, "refused", "refused"), "another node may", "aside")
+}
+
+func TestAddressOfARemovedNode(t *testing.T) {
+	removed := wire.HealthAnswer{Initialized: true, Sealed: true, Reason: "sealed",
+		Warnings: &[]wire.NodeWarning{{Code: wire.WarningMembership, Text: "removed"}}}
+	const update = SetProfile + " --addr https://a,https://b'"
+	two := voters("a", "b")
+
+	wantNextStep(t, "stopped", causesOf(two, ledByB, ledByB, "refused"), update, "operator remove")
+	wantNextStep(t, "running", causesOf(two, ledByB, ledByB, removed), update, "unseal")
+	wantNextStep(t, "most are gone", causesOf(two, ledByB, ledByB, "x", "x", "x"), update, "recovery")
+	wantNextStep(t, "a member", causesOf(voters("a", "b", "c"), ledByB, ledByB, "refused"), "remove c", SetProfile)
+	wantNextStep(t, "a member is silent", causesOf(two, ledByB, "refused", removed), "message", SetProfile)
+}
+
+func TestAdviceForAProxy(t *testing.T) {
+	const note = " (through the proxy p:3128 in HTTPS_PROXY; to connect directly, add the node's host to NO_PROXY)"
+
+	wantNextStep(t, "all", causesOf(nil, "timeout"+note, "timeout"+note), "NO_PROXY", "recovery")
+	wantNextStep(t, "one", causesOf(nil, ledByB, ledByB, "Forbidden"+note), "NO_PROXY", "remove")
+	wantNextStep(t, "a node is down", causesOf(nil, ledByB, ledByB, "Bad Gateway"+note), "start the node", "allows")
+}
