@@ -1,6 +1,7 @@
 package setupcmd
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
@@ -43,6 +44,11 @@ func (p *plan) printSteps(app *cli.App, r *result) error {
 			"  lockstep profile set %s --addr \\\n    %s\n  lockstep operator unseal --cluster %s\n",
 			text.ShellWord(r.Operator.Path), text.ShellWord(strings.Join(addrs, ",")), flag)
 	} else {
+		if len(p.all) > len(p.founders) {
+			b.WriteString("\nThese steps create a new cluster. For a running cluster, see \"Replacing a node\"\n" +
+				"in docs/operations/recovery.md instead.\n")
+		}
+
 		p.printStart(&b, p.asked)
 		fmt.Fprintf(&b, `
 On this machine, create the key shares and first access key (shown only once).
@@ -55,6 +61,7 @@ times, each time with a different share, and take the first backup:
 Unset those two variables before you work with another cluster.
 `, flag)
 	}
+	p.printPeers(&b)
 	p.printSites(&b, flag)
 	n, noun := len(p.voters()), "node"
 	if n < len(p.all) {
@@ -72,6 +79,26 @@ Unset those two variables before you work with another cluster.
 	}
 	_, err := app.Out.Write(text.EscapeInvisible([]byte(b.String())))
 	return err
+}
+
+// printPeers asks for the added nodes in the peers setting of a sole founder. printSites covers replicas.
+func (p *plan) printPeers(w io.Writer) {
+	if len(p.founders) > 1 || len(p.voters()) == 1 {
+		return
+	}
+
+	first := p.founders[0]
+	file := p.path(first.name, configFile)
+	content, _ := readText(file) // The folder of a node may be deleted once it is installed.
+	if slices.ContainsFunc(p.all[1:], func(n node) bool { return bytes.Contains(content, []byte(n.peerAddr())) }) {
+		return
+	}
+
+	fmt.Fprintf(w, "\nIf %[1]s lists only itself in peers, it starts an empty cluster when its disk is\n"+
+		"replaced. Set this list on %[1]s, which needs no restart, and in\n%s:\n  peers:\n", first.name, file)
+	for _, n := range p.all {
+		fmt.Fprintf(w, "    - %s=%s\n", n.name, n.peerAddr())
+	}
 }
 
 // warnOfMissingHosts tells of names that an added node may need, such as a load balancer's.

@@ -201,8 +201,12 @@ func (p *plan) config(n node) ([]byte, error) {
 	// The founders form a cluster only if their lists are equal. A later node asks any member, so it lists them all.
 	peers, initToken, isFounder := p.all, "", slices.Contains(p.founders, n)
 	if isFounder {
-		peers, initToken = p.founders, string(p.profile.InitToken)
+		initToken = string(p.profile.InitToken)
 	}
+	if isFounder && len(p.founders) > 1 { // A sole founder that listed only itself could never join again.
+		peers = p.founders
+	}
+
 	var list []string
 	for _, peer := range peers {
 		list = append(list, peer.name+"="+peer.peerAddr())
