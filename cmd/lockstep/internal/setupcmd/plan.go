@@ -228,7 +228,8 @@ func isValidFor(certFile, keyFile, host string) bool {
 func (p *plan) loadCA() (err error) {
 	operator := p.path(operatorFolder)
 	if p.ca, err = transport.LoadCA(operator); err != nil {
-		return fmt.Errorf("cannot issue node certificates without the CA and its key: %w", err)
+		return fmt.Errorf("cannot issue node certificates without the CA and its key: %w. If the key is lost, see "+
+			"\"Rotating the CA\" in docs/operations/README.md", err)
 	}
 	if time.Now().After(p.ca.Cert.NotAfter) {
 		return fmt.Errorf("the CA has expired: renew it with 'lockstep cert renew %s --ca %s'",
