@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/aead"
 	"github.com/lockstep-kms/lockstep/internal/platform"
@@ -26,12 +27,23 @@ const (
 	labelFileID = "lockstep/seal/key-file-id/1"
 )
 
+// fileTimeout is below the 15 seconds that clients wait, so that they learn why adding a key failed.
+const fileTimeout = 10 * time.Second
+
 // onReadOnlyMount is a variable so that tests can fake a read-only mount, which they may lack the privileges to create.
 var onReadOnlyMount = readOnlyMount
 
+// statKeyFile is a variable so that tests can fake a hung mount.
+var statKeyFile = os.Stat
+
 // keyFile is a Provider whose key is in a file. The file is read on every use, because its disk may be mounted after
 // the node starts.
-type keyFile struct{ path string }
+type keyFile struct {
+	path string
+	busy chan struct{} // full during a read, so that a hung mount blocks at most one thread
+}
+
+func newKeyFile(path string) keyFile { return keyFile{path, make(chan struct{}, 1)} }
 
 // WriteFile creates a file with a new key, readable only by its owner. It fails if the file exists.
 func WriteFile(path string) (err error) {
@@ -55,9 +67,41 @@ func WriteFile(path string) (err error) {
 	return err
 }
 
+// readInTime is like read, but gives up on a hung mount. A read cannot be interrupted, so it goes on in the background.
+func (k keyFile) readInTime(ctx context.Context) (secret.Bytes, error) {
+	ctx, cancel := context.WithTimeout(ctx, fileTimeout)
+	defer cancel()
+
+	type result struct {
+		key secret.Bytes
+		err error
+	}
+	done := make(chan result)
+	select {
+	case k.busy <- struct{}{}:
+		go func() {
+			defer func() { <-k.busy }()
+			key, err := k.read()
+			select {
+			case done <- result{key, err}:
+			case <-ctx.Done():
+				key.Wipe()
+			}
+		}()
+	case <-ctx.Done():
+	}
+
+	select {
+	case r := <-done:
+		return r.key, r.err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("the file system of %s does not respond: %w", k.path, ctx.Err())
+	}
+}
+
 // read returns the key. The caller must wipe it.
 func (k keyFile) read() (secret.Bytes, error) {
-	info, err := os.Stat(k.path)
+	info, err := statKeyFile(k.path)
 	if err != nil {
 		return nil, err
 	}
@@ -118,8 +162,8 @@ func keyName(key []byte) string {
 func (keyFile) Clusters(context.Context) []string { return nil }
 
 // Encrypt implements Provider.
-func (k keyFile) Encrypt(_ context.Context, cluster string, key []byte) (string, []byte, error) {
-	own, err := k.read()
+func (k keyFile) Encrypt(ctx context.Context, cluster string, key []byte) (string, []byte, error) {
+	own, err := k.readInTime(ctx)
 	if err != nil {
 		return "", nil, err
 	}
@@ -129,8 +173,8 @@ func (k keyFile) Encrypt(_ context.Context, cluster string, key []byte) (string,
 }
 
 // Decrypt implements Provider.
-func (k keyFile) Decrypt(_ context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error) {
-	own, err := k.read()
+func (k keyFile) Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error) {
+	own, err := k.readInTime(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func TestGoldenKeyFile(t *testing.T) {
 	if err != nil || len(c.Wrappers) != 1 {
 		t.Fatal(len(c.Wrappers), err)
 	}
-	b, err := Open(t.Context(), keyFile{path}, c, c.Wrappers[0], true)
+	b, err := Open(t.Context(), newKeyFile(path), c, c.Wrappers[0], true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,7 +60,7 @@ func New(at string, node Node) (Provider, error) {
 	scheme, rest, err := Parse(at)
 	switch scheme {
 	case SchemeFile:
-		return keyFile{rest}, nil
+		return newKeyFile(rest), nil
 	case SchemeKMS:
 		return newKMS(rest, node.Env)
 	case SchemeTPM:

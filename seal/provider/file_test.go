@@ -1,0 +1,54 @@
+package provider
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A stopping node waits for its provider, and health reports only attempts that have ended.
+func TestKeyFileOnAHungMount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "unseal.key")
+		if err := WriteFile(path); err != nil {
+			t.Fatal(err)
+		}
+
+		var stuck atomic.Int32
+		back := time.Now().Add(time.Hour)
+		defer func() { statKeyFile = os.Stat }()
+		statKeyFile = func(path string) (fs.FileInfo, error) {
+			stuck.Add(1)
+			<-time.After(time.Until(back))
+			return os.Stat(path)
+		}
+
+		p, err := newWith(SchemeFile+path, emptyEnv)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := p.Decrypt(ctx, "cluster", "name", nil)
+			cancel()
+			if want := path + " does not respond"; err == nil || !strings.Contains(err.Error(), want) {
+				t.Fatalf("the error is %v, want %q", err, want)
+			}
+		}
+		if _, _, err := p.Encrypt(t.Context(), "cluster", make([]byte, keySize)); err == nil {
+			t.Error("a call without a deadline waited for the mount, want an error")
+		}
+		if got := stuck.Load(); got != 1 {
+			t.Errorf("%d threads wait for the mount, want 1", got)
+		}
+
+		<-time.After(time.Until(back))
+		checkUnseals(t, p)
+	})
+}
