@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -25,13 +26,25 @@ type openResult struct {
 // pipe without a reader. After the timeout, Open returns an Opening that continues in the background. For
 // another node's file, it returns an Opening that never opens, and New decides whether the other sinks suffice.
 func Open(name string, timeout time.Duration, open func() (Sink, error)) (Sink, error) {
+	return openOrDefer(name, timeout, open, func(err error) bool { return errors.Is(err, ErrShared) })
+}
+
+// OpenCopy is like Open, for an additional file. If the file system refuses, as a failed network share does, it returns
+// an Opening that keeps trying. All nodes may use that share, and Options.Require decides whether they serve meanwhile.
+func OpenCopy(name string, timeout time.Duration, open func() (Sink, error)) (Sink, error) {
+	return openOrDefer(name, timeout, open, func(err error) bool {
+		return errors.Is(err, ErrShared) || errors.As(err, new(syscall.Errno))
+	})
+}
+
+func openOrDefer(name string, timeout time.Duration, open func() (Sink, error), defers func(error) bool) (Sink, error) {
 	o := &Opening{name, open, make(chan openResult, 1), errOpening}
 	go o.run()
 	late := time.NewTimer(timeout)
 	defer late.Stop()
 	select {
 	case got := <-o.done:
-		if errors.Is(got.err, ErrShared) {
+		if defers(got.err) {
 			o.err = got.err
 			o.done <- got
 			return o, nil

@@ -43,7 +43,7 @@ func (s *Server) openSinks(c config.Audit) (sinks []audit.Sink, err error) {
 	var opening sync.WaitGroup
 	if c.File != "" {
 		opening.Go(func() {
-			if opened[0], errs[0] = s.openAuditFile(c, c.File); errs[0] != nil {
+			if opened[0], errs[0] = audit.Open("file:"+c.File, c.Timeout, s.fileOpener(c, c.File)); errs[0] != nil {
 				errs[0] = fmt.Errorf("audit.file: %w", errs[0])
 			}
 		})
@@ -70,7 +70,7 @@ func (s *Server) openSink(c config.Audit, text string) (audit.Sink, error) {
 		return nil, err
 	}
 	if u.Kind == sink.File {
-		return s.openAuditFile(c, u.Path)
+		return audit.OpenCopy("file:"+u.Path, c.Timeout, s.fileOpener(c, u.Path))
 	}
 	return audit.Open(u.String(), c.Timeout, func() (audit.Sink, error) {
 		if u.Kind == sink.Stdout {
@@ -93,15 +93,15 @@ func (s *Server) openSink(c config.Audit, text string) (audit.Sink, error) {
 	})
 }
 
-func (s *Server) openAuditFile(c config.Audit, path string) (audit.Sink, error) {
-	return audit.Open("file:"+path, c.Timeout, func() (audit.Sink, error) {
+func (s *Server) fileOpener(c config.Audit, path string) func() (audit.Sink, error) {
+	return func() (audit.Sink, error) {
 		if err := platform.MakeDirs(filepath.Dir(path)); err != nil {
 			return nil, err
 		}
 		return audit.OpenOwnFile(path, audit.FileOptions{Fsync: c.Durability == "fsync", MaxSize: c.MaxSize,
 			MaxAge: c.MaxAge, Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Node: s.node.cfg.Name,
 			Logger: s.logs.Of("audit")})
-	})
+	}
 }
 
 const (

@@ -7,12 +7,47 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/logs"
 )
+
+// All nodes may keep a copy of their records on one share, so its failure must not keep them from starting.
+func TestAuditCopyRefusesAtTheStart(t *testing.T) {
+	t.Parallel()
+	for _, require := range []int{1, 2} {
+		share := filepath.Join(t.TempDir(), "share")
+		writeFile(t, share, nil) // No directory can be created below a file.
+		cfg := config.Default()
+		cfg.Name, cfg.Audit.Require, cfg.Audit.File = "n", require, filepath.Join(t.TempDir(), "audit.jsonl")
+		cfg.Audit.Sinks = []string{"file:" + filepath.Join(share, "n", "audit.jsonl")}
+		s := &Server{node: &node{cfg: cfg}, logs: logs.New(config.Log{Level: "error"}, "n", nil, io.Discard)}
+		s.node.metrics = s.node.newMetrics(s.logs.Lost)
+
+		log, err := s.openAudit(cfg)
+		if err != nil {
+			t.Fatalf("with %d required, the start fails: %v", require, err)
+		}
+		defer s.close()
+		if err := log.Event("Test"); (err == nil) != (require == 1) {
+			t.Errorf("with %d required, a record gives %v; want a refusal only with 2", require, err)
+		}
+		if got := log.Stats().Sinks[1]; got.Healthy || !errors.Is(got.LastError, syscall.ENOTDIR) {
+			t.Errorf("the copy is %+v, want it unhealthy with the cause", got)
+		}
+
+		if err := os.Remove(share); err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, "the copy accepts records", func() bool {
+			return log.Event("Test") == nil && log.Stats().Sinks[1].Healthy
+		})
+	}
+}
 
 // TestAuditFilesAtStart also checks that server --check predicts each outcome.
 func TestAuditFilesAtStart(t *testing.T) {
