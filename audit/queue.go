@@ -37,6 +37,7 @@ type sinkQueue struct {
 	writeStartedAt time.Time
 	hung           bool // a write or the open has timed out and counts as failed
 	openedLate     bool // the sink opened after the log started, and placeLateSinks has not handled it yet
+	closed         bool // the sink was closed without an error
 
 	chosen       bool     // the sink gets the batch that is being built
 	lastAccepted chainPos // the last record that the sink acknowledged
@@ -437,10 +438,11 @@ func (l *Log) closeSink(m *sinkQueue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closeErr = errors.Join(l.closeErr, err)
+	m.closed = err == nil
 }
 
 // waitClosed stops the commit goroutine and waits until all records are written and the sinks are closed. It returns
-// ErrHung if that takes longer than the timeout.
+// ErrHung if the required sinks take longer than the timeout.
 func (l *Log) waitClosed() error {
 	close(l.work)
 	ended := make(chan struct{})
@@ -457,6 +459,15 @@ func (l *Log) waitClosed() error {
 		return l.closeErr
 	case <-wait.C:
 		go l.state.close() // A write that ends later must not overwrite the state of the next Log.
+	}
+
+	l.mu.Lock()
+	enough := l.suffice(func(m *sinkQueue) bool { return m.closed })
+	err := l.closeErr
+	l.mu.Unlock()
+	if !enough {
 		return ErrHung
 	}
+	l.logger.Warn("an audit sink is stalled and may lack the last records; the other sinks have them")
+	return err
 }

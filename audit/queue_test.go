@@ -400,6 +400,21 @@ func TestCloseWhileASinkHangs(t *testing.T) {
 	}
 }
 
+// A node exits with status 1 if Close fails, which a sink that it can do without must not cause.
+func TestCloseWhileASpareSinkHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 2, 1, FileOptions{})
+		release := r.hang(1)
+		defer release()
+		must(t, r.call())
+
+		var err error
+		if d := timeTaken(func() { err = r.log.Close() }); d > 3*defaultTimeout || err != nil {
+			t.Errorf("Close returned %v after %v, want nil within %v", err, d, 3*defaultTimeout)
+		}
+	})
+}
+
 func TestObserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
