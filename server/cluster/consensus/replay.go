@@ -18,6 +18,7 @@ const wholeLog = math.MaxUint64
 // memory of the snapshot's records with the state machine.
 func (n *Node) replay(upTo uint64) (*fsm.View, error) {
 	state := fsm.New(fsm.Options{Fatal: func(error) {}}) // Apply returns the same error.
+	had := min(upTo, n.fsm.View().Index())
 	kept, err := n.snapshots.List()
 	if err != nil {
 		return nil, err
@@ -43,6 +44,9 @@ func (n *Node) replay(upTo uint64) (*fsm.View, error) {
 		if err = n.entries.GetLog(index, &entry); err == nil && entry.Type == raft.LogCommand {
 			err, _ = state.Apply(&entry).(error)
 		}
+	}
+	if err == nil && state.View().Index() < had {
+		err = errors.New("the intact snapshots and the log end before the state that this node has applied")
 	}
 	return state.View(), err
 }
