@@ -136,6 +136,9 @@ func TestLaterBackupsAfterARevert(t *testing.T) {
 		lost.node.CreateKey(lost.Root)
 	}
 	higher := lost.backUpTo(dir)
+	same, state := lost.save(), lost.State()
+	lost.node.CreateKey(lost.Root)
+	successor := lost.save()
 	w.Advance(time.Hour)
 	w.node.CreateKey(w.Root)
 	lower := w.backUpTo(dir)
@@ -148,11 +151,12 @@ func TestLaterBackupsAfterARevert(t *testing.T) {
 			t.Errorf("the notes are %q, want %q", got, want)
 		}
 	}
-	names(lost.save(), lower)
+	names(same, lower)
+	names(successor, lower)
 	names(w.save(), higher)
 	names(w.saved, lower, higher)
 
-	w.keeper.AfterMerge(t.Context(), lost.State(), true)
+	w.keeper.AfterMerge(t.Context(), state, true)
 	w.backUpTo(dir)
 	names(w.save())
 }
@@ -226,5 +230,16 @@ func TestReminderOfALaterBackup(t *testing.T) {
 	running.Look(t.Context())
 	if got := running.State().Ahead; got != "" {
 		t.Errorf("without the file: got %q, want no reminder", got)
+	}
+}
+
+func TestReadingADirectoryEndsWithItsContext(t *testing.T) {
+	w, dir := newWorld(t), store.Directory{Path: t.TempDir()}
+	name := w.backUpTo(dir)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	if _, err := backup.ReadMerges(ctx, dir, name); err == nil {
+		t.Error("got the whole backup read, want the context's error")
 	}
 }

@@ -115,6 +115,9 @@ func readHistory(ctx context.Context, p store.Store, name string) (history, erro
 	}
 	found := history{oldest: &f.Manifest}
 	err = f.Manifest.Scan(f.Snapshot(), func(ref fsm.Ref, r fsm.Record) (err error) {
+		if err := ctx.Err(); err != nil { // Reading a file ignores the context.
+			return err
+		}
 		if ref.Kind == fsm.KindRestore && ref.ID == marksID {
 			found.marks, err = decodeMarks(r.Body)
 		} else if ref.Kind == fsm.KindRestore && ref.ID == fsm.SetBackID {
