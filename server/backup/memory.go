@@ -95,19 +95,27 @@ func (k *Keeper) checkMemory(ctx context.Context, stage string, d demand) error 
 	}
 	k.budgets.Store(&budgets{stage: stage, members: members, expires: time.Now().Add(lifetime)})
 
-	short, limit := d.shortage(members)
-	if len(short) == 0 {
+	nodes, limit := d.shortage(members)
+	if len(nodes) == 0 {
 		return nil
 	}
 
-	busy := slices.ContainsFunc(short, func(name string) bool { return members[name].Busy })
+	busy := slices.ContainsFunc(nodes, func(name string) bool { return members[name].Busy })
 	if d.first && busy && k.LogNow()-k.FSM.View().BroughtAt() < freeingTime.Milliseconds() {
 		return kms.Errorf(kms.CodeThrottled, "The nodes are still freeing the memory of the previous backup. Try "+
 			"again in a few seconds.").RetryIn(2 * time.Second)
 	}
 
+	if d.drill && d.partial { // It may be a restore that fits, whose client repeats the part as with earlier releases.
+		restore := d
+		restore.drill = false
+		if short, _ := restore.shortage(members); len(short) == 0 {
+			return d.refusal(kms.CodeThrottled, nodes, limit)
+		}
+	}
+
 	k.dropStage(ctx, stage)
-	return d.refusal(short, limit)
+	return d.refusal(kms.CodeLimitExceeded, nodes, limit)
 }
 
 // shortage returns the members that lack memory, and a limit that is enough for all of them.
@@ -129,7 +137,7 @@ func (d demand) limitFor(b memory.Budget) int64 {
 	return b.LimitToRestore(d.Size)
 }
 
-func (d demand) refusal(nodes []string, limit int64) error {
+func (d demand) refusal(code kms.Code, nodes []string, limit int64) error {
 	what, settings, note := "This backup needs", "MemoryMax= or --memory", ""
 	if d.drill {
 		what = "A drill of this backup needs"
@@ -140,7 +148,7 @@ func (d demand) refusal(nodes []string, limit int64) error {
 		note = " A newer 'lockstep' command reports the amount for the whole backup."
 	}
 
-	return kms.Errorf(kms.CodeLimitExceeded, "%s a memory limit of %d MiB on %s %s. Nothing was changed. Raise the "+
+	return kms.Errorf(code, "%s a memory limit of %d MiB on %s %s. Nothing was changed. Raise the "+
 		"limit (%s), and try again.%s",
 		what, limit>>20, text.Plural(len(nodes), "node", "nodes"), strings.Join(nodes, ", "), settings, note)
 }

@@ -189,3 +189,20 @@ func TestSilentMemberIsAskedAgain(t *testing.T) {
 		w.wantShortOfMemory(send(map[string]memory.Budget{"own": {Used: 5 * mib, Hard: 10 * mib}, "small": {}}), "64")
 	})
 }
+
+// Release 6 throttled such a part, and a client that repeated it completed its restore.
+func TestPresumedDrillKeepsTheUploadOfARestoreThatFits(t *testing.T) {
+	w := newWorld(t)
+	w.must(w.stage(1))
+	w.limitFollower(memory.Budget{Used: 100 * mib, Soft: 230 * mib, Hard: 1 << 40})
+	part := ceremony.StageSnapshotRequest{Stage: stage(1), Part: 200, Data: []byte{1}, Drill: true}
+
+	_, err := w.keeper.StageSnapshot(t.Context(), &part)
+	if kms.CodeOf(err) != kms.CodeThrottled || w.State().StagedBytes() == 0 {
+		t.Errorf("got %v and %d staged bytes, want throttling that keeps the upload", err, w.State().StagedBytes())
+	}
+
+	part.Drill = false
+	_, err = w.keeper.StageSnapshot(t.Context(), &part)
+	w.must(err)
+}
