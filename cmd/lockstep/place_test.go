@@ -117,3 +117,20 @@ func TestSaveToBucket(t *testing.T) {
 		}
 	}
 }
+
+// The variables name the endpoint, so no request goes to Amazon.
+func TestBucketCommandsWarnOfAnIgnoredProfile(t *testing.T) {
+	_, env := snapshotNode(t, 0)
+	for _, v := range s3test.Start(t).Env() {
+		name, value, _ := strings.Cut(v, "=")
+		env[name] = value
+	}
+	delete(env, "AWS_REGION")
+	env["AWS_CONFIG_FILE"] = t.TempDir() + "/config"
+	mustSucceed(t, os.WriteFile(env["AWS_CONFIG_FILE"], []byte("[default]\nregion = eu-west-1\n"), 0o600))
+
+	code, _, stderr := lockstep(t, env, "", "operator", "snapshot", "save", "s3://backups/monday")
+	if code != 0 || strings.Count(stderr, "AWS_REGION") != 1 {
+		t.Errorf("got status %d and %q, want 0 and one warning", code, stderr)
+	}
+}

@@ -63,7 +63,7 @@ func (a commands) sayNewerBackups(ctx context.Context, p store.Store, at string,
 // may lack or, if the file is unusable, the one to use instead.
 func (a commands) describeOtherBackups(ctx context.Context, at, file string, usable bool) string {
 	var said strings.Builder
-	p, err := store.At(at, a.Env)
+	p, err := a.storeAt(at)
 	if err == nil {
 		err = printOtherBackups(ctx, &said, p, file, usable)
 	}

@@ -119,9 +119,17 @@ func (a commands) findInBucket(ctx context.Context, at string) (c store.Content,
 	return c, file, err
 }
 
+// storeAt returns the store for a path or a bucket.
+func (a commands) storeAt(at string) (store.Store, error) {
+	if strings.HasPrefix(at, store.Scheme) {
+		a.WarnOfAWSProfile("S3")
+	}
+	return store.At(at, a.Env)
+}
+
 func (a commands) openFile(ctx context.Context, file string) (store.Content, error) {
 	at, name := store.Split(file)
-	p, err := store.At(at, a.Env)
+	p, err := a.storeAt(at)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +137,7 @@ func (a commands) openFile(ctx context.Context, file string) (store.Content, err
 }
 
 func (a commands) openNewest(ctx context.Context, at string) (c store.Content, file string, err error) {
-	p, err := store.At(at, a.Env)
+	p, err := a.storeAt(at)
 	if err != nil {
 		return nil, "", err
 	}
@@ -196,7 +204,7 @@ func (a commands) storeFor(ctx context.Context, file string) (p store.Store, nam
 	if bucket && !folder && !strings.HasSuffix(name, archive.Suffix) {
 		// Refuse a name that is also the prefix of other objects in the bucket. The commands that read a backup would
 		// take such a URL to mean the newest backup under the prefix, and not the object saved here.
-		if p, err := store.At(file, a.Env); err == nil {
+		if p, err := a.storeAt(file); err == nil {
 			files, _ := p.List(ctx) // If the store refuses access, Put reports the error.
 			folder = len(files) > 0
 		}
@@ -205,6 +213,6 @@ func (a commands) storeFor(ctx context.Context, file string) (p store.Store, nam
 		return nil, "", fmt.Errorf("%s is not a file name: specify one, such as %s",
 			file, store.Join(file, "manual.backup"))
 	}
-	p, err = store.At(at, a.Env)
+	p, err = a.storeAt(at)
 	return p, name, err
 }

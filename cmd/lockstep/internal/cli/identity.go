@@ -28,6 +28,7 @@ type stored struct {
 	logins  []*profile.Login
 
 	warn            sync.Once
+	warnOfAWS       sync.Once
 	credentialsFile atomic.Pointer[string] // the value of --credentials, or nil
 
 	remarks []string // see Remark

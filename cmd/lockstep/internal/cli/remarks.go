@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/auth/vocabulary"
+	"github.com/lockstep-kms/lockstep/internal/awsenv"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -32,6 +33,15 @@ func (a *App) SayRemarks() {
 			a.Say(text)
 		}
 	}
+}
+
+// WarnOfAWSProfile says once if requests to a service such as "S3" do not go where the AWS profile says.
+func (a *App) WarnOfAWSProfile(service string) {
+	a.loadStored().warnOfAWS.Do(func() {
+		if warning := awsenv.Env(a.Env).ProfileWarning(service, true); warning != "" {
+			a.Say("Warning: " + warning + ".")
+		}
+	})
 }
 
 // MayReadForAdvice reports whether a command may make a request that only serves a remark. That needs a terminal: a

@@ -57,6 +57,8 @@ func (m *awsMigration) connect(ctx context.Context) (err error) {
 	if m.cluster, err = m.app.Connect(); err != nil {
 		return err
 	}
+
+	m.app.WarnOfAWSProfile("KMS")
 	if m.source, err = newAWSSource(m.app.Env); err != nil {
 		return err
 	}

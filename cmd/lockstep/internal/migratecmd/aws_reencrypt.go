@@ -86,6 +86,8 @@ func (e *awsReEncryption) connect(ctx context.Context) (err error) {
 	if e.cluster, err = e.app.Connect(); err != nil {
 		return err
 	}
+
+	e.app.WarnOfAWSProfile("KMS")
 	if e.source, err = newAWSSource(e.app.Env); err == nil && e.destinationKey == "" {
 		e.copies, err = findAWSCopies(ctx, e.cluster)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 const (
@@ -176,7 +177,7 @@ func (a commands) vaultClientCertificate() ([]tls.Certificate, error) {
 		return nil, fmt.Errorf("VAULT_CLIENT_KEY: %w", err)
 	}
 	defer clear(key)
-	pair, err := tls.X509KeyPair(certificate, key)
+	pair, err := transport.ParsePair(certificate, key)
 	if err != nil {
 		return nil, fmt.Errorf("VAULT_CLIENT_CERT and VAULT_CLIENT_KEY: %w", err)
 	}
