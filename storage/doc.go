@@ -27,6 +27,7 @@
 //	a shrunk file cannot be created        -           unaffected                         -
 //	the shrunk file's rename is uncertain  -           error, and every later write       ErrFailed, permanently
 //	a snapshot is corrupted                CheckStart  Open: error                        -
+//	the files are deleted or replaced      -           unaffected                         -; see FilesMissing
 //
 // If StoreLogs fails, it is unknown until the next start whether the entries reached the disk.
 //

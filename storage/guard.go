@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -194,6 +195,7 @@ func (l *LogStore) checkSpace(logs []*raft.Log) error {
 func (l *LogStore) noteSpace(free uint64, err error) {
 	mark := l.options.LowWater
 	switch {
+	case errors.Is(err, fs.ErrNotExist): // checkFiles reports it.
 	case err != nil:
 		l.options.Logger.Warn("the free disk space cannot be determined", "error", err)
 	case l.lowSpaceErr == nil && free < mark:
@@ -259,8 +261,10 @@ func (l *LogStore) tick() {
 	}
 }
 
-// probeSpace measures the free disk space.
+// probeSpace measures the free disk space, and checks that the files are still there.
 func (l *LogStore) probeSpace() {
+	l.checkFiles()
+
 	free, err := l.options.Free(l.path)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -101,6 +101,8 @@ type LogStore struct {
 	store  Store                 // the bolt store, or its wrapper from LogOptions.Wrap; replaced under swapMu
 	bolt   *raftboltdb.BoltStore // replaced under swapMu
 
+	files fileWatch
+
 	blockOnError atomic.Bool
 	released     chan struct{} // closed by Release
 	wake         chan struct{} // has capacity 1; signals that Trouble may have changed
@@ -159,6 +161,7 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 	if n := len(found); n > 0 {
 		l.tail = found[n-1]
 	}
+	l.files.remember(path)
 	go l.watch()
 	go l.notify()
 	return l, nil

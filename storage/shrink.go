@@ -127,6 +127,7 @@ func (l *LogStore) shrink() error {
 				return nil
 			}
 			renamed = true
+			l.files.remember(l.path)
 			l.step("syncing the directory")
 			if err := platform.SyncDir(filepath.Dir(l.path)); err != nil {
 				return err
