@@ -23,6 +23,7 @@ type stream struct {
 	owner      *Transport
 	peer       Peer      // immutable
 	expires    time.Time // expiry time of the peer's certificate
+	opened     time.Time // immutable after register
 	reconnects uint64    // Transport.reconnects before the hello was sent
 	once       sync.Once
 	closeErr   error // result of the first Close
@@ -49,6 +50,7 @@ func (t *Transport) register(s *stream) error {
 	if s.reconnects != t.reconnects.Load() {
 		return errors.New("this node's handshake details changed while the connection was being set up")
 	}
+	s.opened = time.Now()
 	t.streams[s] = struct{}{}
 	return nil
 }
