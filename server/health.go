@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
@@ -41,6 +42,7 @@ func (n *node) health(st cluster.Status) sys.Health {
 		_, _ = port.update() // Whoever sees a healthy node can connect at once. Accept reports a failure.
 	}
 	h.HasKeys = backup.HasKeys(n.fsm.View())
+	h.UnreachablePeers = n.unreachablePeers()
 	h.Site = n.cfg.Site
 	h.MissesSite = n.cluster.MissesSite()
 	if left, cutOff := n.cluster.CutOff(); cutOff && !h.Sealed {
@@ -74,6 +76,17 @@ func (n *node) health(st cluster.Status) sys.Health {
 	}
 	h.CanWrite = h.CanWrite && h.Initialized && !h.Sealed && !blocked
 	return h
+}
+
+// unreachablePeers returns a list even if it is empty, which tells this release from those that do not check.
+func (n *node) unreachablePeers() *[]wire.UnreachablePeer {
+	all := []wire.UnreachablePeer{}
+	for _, r := range n.cluster.Reach() {
+		if r.Failure != "" {
+			all = append(all, wire.UnreachablePeer{Name: r.Name, Addr: r.Addr, Error: r.Failure})
+		}
+	}
+	return &all
 }
 
 // isOwnHost reports whether a Host header names this node: the host of api_addr, a name in the node's certificate, or a

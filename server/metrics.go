@@ -66,6 +66,10 @@ func (n *node) metricsState() metrics.State {
 			SpillTime: log.TxStats.GetSpillTime(), RebalanceTime: log.TxStats.GetRebalanceTime(), PageBytes: log.TxStats.GetPageAlloc()},
 		Gossip: metrics.Gossip{Members: len(n.gossip.Members()), Score: n.gossip.Score()},
 	}
+	s.DataDirMissing = st.FilesMissing
+	for _, r := range n.cluster.Reach() {
+		s.Peers = append(s.Peers, metrics.Peer{Name: r.Name, Reachable: r.Failure == ""})
+	}
 	if s.Sealed {
 		s.LeaseLeft = 0 // A sealed node serves nothing, whatever its lease.
 	}

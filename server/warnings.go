@@ -69,6 +69,10 @@ func clusterWarnings(st cluster.Status, initialized bool) (all healthWarnings) {
 		all.add(wire.WarningMembership, st.Advice)
 	}
 	all.add(wire.WarningReceivingSnapshot, st.Receiving)
+	if st.FilesMissing {
+		all.add(wire.WarningDataDirMissing, "the data directory was deleted, moved or replaced while the node was "+
+			"running, so a restart would lose this node's data")
+	}
 	// The cluster has not formed yet, so report why it is waiting.
 	if !initialized && len(all) == 0 && st.LeaderName == "" {
 		all.add(wire.WarningNotJoined, st.Reason)

@@ -102,8 +102,8 @@ var Advice = map[string]string{
 	peerNetwork: "repair the firewall, DNS or certificates: every node must be able to open new connections to the " +
 		"peer address of every other. Until then, do not stop or restart a node, because the cluster may be running " +
 		"on connections that it cannot open again",
-	dataDirMissing: "do not stop or restart a node yet, because memory may hold the only copy of the keys. First take " +
-		"a backup: " + saveManually + ". Then see \"A deleted data directory\" in docs/operations/recovery.md",
+	dataDirMissing: "do not stop or restart a node yet, because memory may hold the only copy of the keys. First " +
+		"take a backup: " + saveManually + ". Then see \"A deleted data directory\" in docs/operations/recovery.md",
 
 	"cut_off": "restore the link or the other site; no other action is needed. Do not restart these nodes: a " +
 		"restarted node does not serve until it reaches a leader",

@@ -49,7 +49,7 @@ var causes = []cause{
 	{topic: "site_alone"},
 	{topic: "all_empty"},
 	{topic: "sealed"},
-	{topic: peerNetwork},
+	{peerNetwork, nil, []string{"audit_unreadable"}},
 	{"left_behind", []string{"superseded", "unfenced", "unmerged", "bearing"},
 		[]string{"former_address", "told:schedule_held", "switching"}},
 	{topic: "superseded"},

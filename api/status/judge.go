@@ -33,6 +33,7 @@ func (r *Report) Judge(now time.Time) {
 	r.MarkLeftBehind()
 	r.SkipNodes((*Reported).gap)
 	r.SkipNodes((*Reported).growthGap)
+	r.SkipNodes((*Reported).peersGap)
 	for _, n := range r.Nodes {
 		if n.Health != nil && !n.LeftBehind && !IsQuarantined(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
@@ -86,6 +87,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeStorage(n)
 		r.judgeKMIP(n, now)
 	}
+	r.judgePeers(nil)
 	r.judgeClusterBackups()
 	r.JudgeApprovals(r.approvalsInMetrics())
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
@@ -201,6 +203,7 @@ const (
 // JudgeMembers warns if a member lacks the vote that it should have, if a replica still votes, or if the cluster cannot
 // tolerate a failure.
 func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
+	r.judgePeers(slices.DeleteFunc(slices.Clone(members), r.Asked))
 	for _, m := range members {
 		r.nameUnreachable(m)
 		switch {

@@ -76,7 +76,7 @@ func GrowthGaps(unchecked []string) []string {
 
 // JudgeCollected takes the findings about disks and certificates from the cluster status, for the nodes whose metrics
 // the caller could not read. They are all reminders, so that a script without a metrics token keeps its exit status.
-// Call it after Judge.
+// It also takes the faults that make a restart dangerous, for the nodes that were not queried. Call it after Judge.
 func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
 	r.collectBackupAhead(a)
 	before := Report{Nodes: r.Nodes}
@@ -104,7 +104,10 @@ func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
 		} else if f.Advice == Advice["certificate"] { // Its check may be "told".
 			f.Check = certificateNotice
 		}
-		if node, _, _ := strings.Cut(f.Text, ": "); isNotice(f) && !measured[node] {
+
+		node, _, _ := strings.Cut(f.Text, ": ")
+		dangerous := f.Check == peerNetwork || f.Check == dataDirMissing
+		if (isNotice(f) && !measured[node]) || (dangerous && r.nodeNamed(node) == nil) {
 			r.warnOnce(f.Check, f.Text)
 		}
 	}

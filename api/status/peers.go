@@ -1,8 +1,89 @@
 package status
 
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
 // The check for nodes that cannot connect to each other, and its finer topics.
 const (
 	peerNetwork       = "peer_network"
-	isolated          = "isolated" // The node also has no leader.
+	isolated          = "isolated" // One of the two also has no leader.
 	sealedAndIsolated = "sealed_isolated"
 )
+
+// UnreachablePeers returns the members to which a node cannot connect. h may be nil.
+func UnreachablePeers(h *wire.HealthAnswer) []wire.UnreachablePeer {
+	if h == nil || h.UnreachablePeers == nil {
+		return nil
+	}
+	return *h.UnreachablePeers
+}
+
+// DescribeUnreachable says why a node cannot connect to a peer, without naming that node.
+func DescribeUnreachable(p wire.UnreachablePeer) string {
+	return fmt.Sprintf("cannot open new connections to %s at %s (%s)", p.Name, p.Addr, p.Error)
+}
+
+// judgePeers warns about nodes that cannot connect to a member that is running. A member that did not respond counts as
+// running if it is healthy in members. Other checks report a member that is down, and a lost link between sites.
+func (r *Report) judgePeers(members []kms.Member) {
+	for _, n := range r.Nodes {
+		if n.Health == nil || n.LeftBehind || IsQuarantined(n.Health) {
+			continue
+		}
+
+		for _, p := range UnreachablePeers(n.Health) {
+			other := r.nodeNamed(p.Name)
+			healthy := func(m kms.Member) bool { return m.Name == p.Name && m.Healthy }
+
+			switch {
+			case other == nil && slices.ContainsFunc(members, healthy):
+				r.warnUnreachablePeer(n.Health, p)
+			case other == nil, other.LeftBehind, IsQuarantined(other.Health), sitesAreApart(n.Health, other.Health):
+			default:
+				r.warnUnreachablePeer(n.Health, p, other.Health)
+			}
+		}
+	}
+}
+
+func (r *Report) warnUnreachablePeer(from *wire.HealthAnswer, p wire.UnreachablePeer, to ...*wire.HealthAnswer) {
+	text := from.Name + ": " + DescribeUnreachable(p)
+	if slices.Contains(r.Warnings, text) {
+		return
+	}
+	r.Warn(peerNetwork, "%s", text)
+
+	for _, h := range append(to, from) {
+		if h.LeaderName == "" {
+			r.setLastTopic(isolated)
+			r.topics[h.Name+" is sealed"] = sealedAndIsolated // Shares cannot help it yet.
+		}
+	}
+}
+
+// nodeNamed returns the node of that name if it has responded, and otherwise nil.
+func (r *Report) nodeNamed(name string) *Reported {
+	i := slices.IndexFunc(r.Nodes, func(n *Reported) bool { return n.Health != nil && n.Health.Name == name })
+	if i < 0 {
+		return nil
+	}
+	return r.Nodes[i]
+}
+
+// sitesAreApart reports whether two nodes are at different sites, and one of them serves without the other's site.
+func sitesAreApart(a, b *wire.HealthAnswer) bool {
+	return a.Site != b.Site && (isCutOff(a) || isCutOff(b))
+}
+
+// peersGap names the nodes of earlier releases, which do not try their connections.
+func (n *Reported) peersGap() (subject, reason string) {
+	if h := n.Health; h == nil || h.UnreachablePeers != nil || h.Members < 2 {
+		return "", ""
+	}
+	return "new connections to other nodes", "this check requires release 7 or later"
+}

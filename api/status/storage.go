@@ -12,7 +12,7 @@ import (
 // lowMemoryShare is the share of the limit at which the alert LockstepMemoryLow fires.
 const lowMemoryShare = 0.8
 
-const dataDirMissing = "data_dir_missing"
+const dataDirMissing = string(wire.WarningDataDirMissing)
 
 const someAccountFull = "an account is full or nearly so: to see which, read the node's log or pass --metrics-token"
 

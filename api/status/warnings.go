@@ -14,7 +14,7 @@ var knownWarnings = []wire.WarningCode{
 	wire.WarningPeersIncomplete, wire.WarningTLSReload, wire.WarningCertificateExpiry, wire.WarningRegionMissing,
 	wire.WarningMemoryLow, wire.WarningAccountFull, wire.WarningKMIPClientExpiry, wire.WarningAuditDegraded,
 	wire.WarningLeftBehind, wire.WarningOpenItems, wire.WarningNotCompared, wire.WarningLimitNear,
-	wire.WarningLimitReminder, wire.WarningLimitReached,
+	wire.WarningLimitReminder, wire.WarningLimitReached, wire.WarningDataDirMissing,
 }
 
 // OpenTrust is the check for roles that strangers can assume. It is a reminder, because that can be intended.
@@ -43,6 +43,9 @@ func warningsOf(h *wire.HealthAnswer) []wire.NodeWarning {
 	return *h.Warnings
 }
 
+// LacksDataDir reports whether a restart would lose a node's data.
+func LacksDataDir(h *wire.HealthAnswer) bool { return hasWarning(h, wire.WarningDataDirMissing) }
+
 func hasWarning(h *wire.HealthAnswer, code wire.WarningCode) bool {
 	return slices.ContainsFunc(warningsOf(h), func(w wire.NodeWarning) bool { return w.Code == code })
 }
@@ -69,6 +72,8 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 		case w.Code == wire.WarningCutOff && isCutOff(h): // judgeCutOff reports it.
 		case w.Code == wire.WarningMemoryLow, w.Code == wire.WarningAccountFull: // judgeStorage reports them.
 		case w.Code == wire.WarningKMIPClientExpiry: // judgeKMIP reports it.
+		case w.Code == wire.WarningDataDirMissing:
+			r.Warn(dataDirMissing, "%s: %s", h.Name, w.Text)
 		case w.Code == wire.WarningLeftBehind:
 			if len(r.sites()) == 0 && !slices.Contains(r.Warnings, w.Text) { // Otherwise JudgeSites names the nodes.
 				r.Warn("left_behind", "%s", w.Text)

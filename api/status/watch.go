@@ -103,6 +103,7 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 		r.Nodes, a.Nodes = append(r.Nodes, n), append(a.Nodes, n.status(m))
 	}
 	r.Judge(now)
+	r.judgePeers(members) // This node gets no report from a member that it cannot reach.
 	if w.Limits != nil {
 		a.Limits = w.Limits()
 		r.JudgeLimits(a.Limits)

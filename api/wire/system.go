@@ -39,6 +39,10 @@ type HealthAnswer struct {
 	Voters     int  `json:"voters,omitzero"`  // the number of voters among them
 	Votes      bool `json:"votes,omitzero"`   // whether this node is a voter that is fit to vote and to lead
 
+	// UnreachablePeers lists the members to which this node cannot open new connections, including those that are
+	// down. It is absent before release 7.
+	UnreachablePeers *[]UnreachablePeer `json:"unreachable_peers,omitzero"`
+
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
 	// Warnings lists the same problems and any reminders, each with a stable code. It is absent if there are none, and
@@ -61,11 +65,18 @@ type HealthAnswer struct {
 	// AutoUnsealStopped is true if auto-unseal is failing and is not retried, because that could repeat a wrong PIN.
 	AutoUnsealStopped bool `json:"auto_unseal_stopped,omitzero"`
 
-	// Warnings and UnsealClusters are pointers so that HealthAnswer values can be compared with ==.
+	// The lists are pointers so that HealthAnswer values can be compared with ==.
 
 	// UnsealClusters lists the ids of the clusters that must be up for this node to unseal itself, starting with its
 	// own cluster. The list lets two clusters detect that they depend on each other.
 	UnsealClusters *[]string `json:"unseal_clusters,omitempty"`
+}
+
+// UnreachablePeer is a member to which a node cannot open new connections.
+type UnreachablePeer struct {
+	Name  string `json:"name"`
+	Addr  string `json:"addr"`  // the member's peer address
+	Error string `json:"error"` // why the last attempt failed
 }
 
 // Supersedes reports whether the cluster has gone on with h's node, and left the other's behind. Either may be nil.

@@ -37,6 +37,7 @@ const (
 	WarningLimitNear         WarningCode = "limit_near"
 	WarningLimitReminder     WarningCode = "limit_reminder"
 	WarningLimitReached      WarningCode = "limit_reached"
+	WarningDataDirMissing    WarningCode = "data_dir_missing"
 )
 
 // IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.

@@ -50,6 +50,58 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 31m
         exp_samples: []
+  - name: LockstepPeerUnreachable fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x20'
+      - series: 'lockstep_peer_reachable{job="lockstep",instance="a",peer="kms2"}'
+        values: '0x20'
+      - series: 'lockstep_build_info{job="lockstep",instance="b",node="kms2"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="LockstepPeerUnreachable"}'
+            value: 1
+  - name: LockstepPeerUnreachable is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x20'
+      - series: 'lockstep_peer_reachable{job="lockstep",instance="a",peer="kms2"}'
+        values: '1 0x20'
+      - series: 'lockstep_build_info{job="lockstep",instance="b",node="kms2"}'
+        values: '1 stale'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples: []
+  - name: LockstepDataDirMissing fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x20'
+      - series: 'lockstep_data_dir_missing{job="lockstep",instance="a"}'
+        values: '0 1x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="LockstepDataDirMissing"}'
+            value: 1
+  - name: LockstepDataDirMissing is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x20'
+      - series: 'lockstep_data_dir_missing{job="lockstep",instance="a"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 1m
+        exp_samples: []
   - name: LockstepNotWatched fires
     interval: 15s
     input_series:

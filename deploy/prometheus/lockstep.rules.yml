@@ -70,6 +70,21 @@ groups:
           summary: "{{ $labels.job }} will lose quorum if one more voter fails"
           description: "The leader is in contact with {{ $value }} healthy voters. If one more fails, writes stop."
           runbook: "Run 'lockstep operator members' to find the unhealthy voters. Repair or replace them (docs/operations/nodes.md, Replacing a node)."
+      - alert: LockstepPeerUnreachable
+        expr: lockstep_peer_reachable == 0 and on (job, peer) label_replace(lockstep_build_info, "peer", "$1", "node", "(.+)")
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot open new connections to {{ $labels.peer }}"
+          description: "Both nodes are running. Open connections may still work, but the next restart or election can stop the cluster."
+          runbook: "Do not stop or restart a node. Run 'lockstep doctor' for the address and the error, and repair the firewall, DNS or certificates."
+      - alert: LockstepDataDirMissing
+        expr: lockstep_data_dir_missing == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The data directory of {{ $labels.instance }} was deleted, moved or replaced"
+          description: "The node keeps serving from memory, but a restart would lose its data."
+          runbook: "Do not stop or restart a node yet. Run 'lockstep operator snapshot save lockstep.backup', then follow docs/operations/recovery.md, A deleted data directory."
       - alert: LockstepLeaderUnstable
         expr: max by (job) (increase(lockstep_raft_leader_changes_total[15m])) > 5
         labels: {severity: warning}

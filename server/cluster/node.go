@@ -79,6 +79,7 @@ type Node struct {
 	resigned      atomic.Bool                    // this node is stopping and will not lead again
 	// the last certificate key that OfferKey recorded in the cluster; nil if no key was offered since startup
 	offeredKey atomic.Pointer[keyOffer]
+	probed     atomic.Pointer[[]probed] // the last results of probeLoop
 
 	mu   sync.Mutex
 	jobs []job // guarded by mu
@@ -153,6 +154,7 @@ func Open(cfg Config) (*Node, error) {
 	n.tasks.Go(n.keepLease)
 	n.tasks.Go(n.joinLoop)
 	n.tasks.Go(n.watchMembers)
+	n.tasks.Go(n.probeLoop)
 	go n.raft.RunProgressReports() // Close must not wait for this goroutine, because it writes to a disk that may hang.
 	return n, nil
 }

@@ -26,6 +26,8 @@ type Status struct {
 	DiskTrouble string // why the log cannot be written, or ""
 	Split       bool   // the nodes' states differ, and no state has a majority
 
+	FilesMissing bool // the next start would not find the files that the node is writing
+
 	ClockOK     bool          // the clock is known to be within 10 s of the voters' median
 	ClockOffset time.Duration // offset from the voters' median; 0 if unknown
 }
@@ -46,6 +48,7 @@ func (n *Node) Status() Status {
 	}
 	s.ClockOffset, _ = n.clockOffset()
 	s.Lease = n.lease.Left()
+	s.FilesMissing = n.raft.FilesMissing()
 	if sent := n.confirmedAt.Load(); sent != 0 {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}

@@ -138,6 +138,12 @@ var nodeMetrics = []metricDef{
 		"1 while the Raft log cannot be written because of an error, a stalled write or too little free "+
 			"space.",
 		boolean(func(s *State) bool { return s.LogTrouble })),
+	gauge("data_dir_missing",
+		"1 if the data directory was deleted, moved or replaced while this node was running.",
+		boolean(func(s *State) bool { return s.DataDirMissing })),
+	gauge("peer_reachable", "0 while this node cannot open new connections to another member, otherwise 1.",
+		each(func(s *State) []Peer { return s.Peers }, func(p Peer) float64 { return oneIf(p.Reachable) },
+			func(p Peer) []string { return []string{p.Name} }), "peer"),
 	gauge("clock_synchronized", "1 while this node's clock is known to be within 10 seconds of the voters' median.",
 		boolean(func(s *State) bool { return s.ClockOK })),
 	gauge("clock_offset_seconds",

@@ -39,6 +39,9 @@ type State struct {
 	Memory  Memory
 
 	Connections connlimit.Stats
+	Peers       []Peer
+
+	DataDirMissing bool
 
 	Queues    []Queue
 	Scheduler []Due
@@ -187,4 +190,10 @@ type Disk struct {
 	Left float64
 	// SustainedLeft is like Left, at the rate that is typical of the last week.
 	SustainedLeft float64
+}
+
+// Peer says whether this node can open new connections to another member.
+type Peer struct {
+	Name      string
+	Reachable bool
 }

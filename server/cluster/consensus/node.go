@@ -302,6 +302,9 @@ func (n *Node) Doubt() Doubt { return n.progress.doubt() }
 // LogStats returns the statistics of the log store.
 func (n *Node) LogStats() storage.LogStats { return n.store.Stats() }
 
+// FilesMissing is storage.LogStore.FilesMissing.
+func (n *Node) FilesMissing() bool { return n.store.FilesMissing() }
+
 // LeaderChanges returns the number of leader changes that Raft has reported since the node started.
 func (n *Node) LeaderChanges() uint64 { return n.leaderChanges.Load() }
 
