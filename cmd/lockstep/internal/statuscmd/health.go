@@ -77,6 +77,9 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		heard[h.Name] = h
 		count = max(count, h.Members)
 		voters = max(voters, h.Voters)
+		if status.LacksDataDir(h) {
+			add("%s has lost its data directory, so take a backup and run 'lockstep doctor'", h.Name)
+		}
 		if !h.CanServeCrypto || !h.CanWrite {
 			add("%s is not fully available (%s)", h.Name, cmp.Or(h.Reason, "no leader"))
 		} else if h.Members == 0 && members == nil {
@@ -95,7 +98,7 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 			add("%s is not responding at %s", m.Name, m.APIAddr)
 		}
 	}
-	switch {
+	switch lost := lostMajority(heard); {
 	case len(reasons) > 0:
 	case len(heard) == 0:
 		add("no node is responding")
@@ -106,6 +109,8 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		add("only %d of %d voters are voting", voting, voters)
 	case voters < 3:
 		add("with fewer than three voters, writes fail while any voter is down")
+	case lost != "":
+		add("%s", lost)
 	}
 	return reasons
 }
