@@ -19,6 +19,8 @@ func TestLessThanAsked(t *testing.T) {
 		m := kms.Member{Name: "b", Voter: true, Sealed: other.sealed, APIAddr: serve(t, other)["LOCKSTEP_ADDR"]}
 		return &node{need: 2, members: &kms.MembersAnswer{Members: []kms.Member{m}}}
 	}
+	unheard := beside(&node{sealed: true})
+	unheard.members.Members[0].Sealed = false // The leader has not heard of the restart.
 	leaving := func(what string) *node {
 		left := []ceremony.Difference{{What: what, Name: "x", How: "does not open"}}
 		return answering(kms.OpMergeSnapshot, &ceremony.MergeSnapshotAnswer{Merged: true, Left: left})
@@ -36,6 +38,7 @@ func TestLessThanAsked(t *testing.T) {
 		"a member knows a level":   {beside(&node{level: heldBack}), "level take", "level 3: a runs release 2"},
 		"nobody knows a level":     {beside(&node{level: &kms.LevelAnswer{Taken: 2}}), "level take", ""},
 		"shares did not arrive":    {beside(&node{sealed: true}), "unseal --cluster", "b is still sealed"},
+		"a node restarted unheard": {unheard, "unseal --cluster", "is still sealed"},
 		"more shares are to come":  {beside(&node{sealed: true}), "unseal --cluster one", ""},
 		"a demoted node votes":     {beside(&node{}), "demote b", "b keeps its vote"},
 		"a damaged backup":         {damaged, "snapshot restore --drill " + testBackup, "2 records"},

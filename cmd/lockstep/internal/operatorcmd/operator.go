@@ -66,7 +66,7 @@ func (a commands) operatorCancel() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if c, err = a.connectToTarget(c, a.surveySeals(cmd.Context())); err != nil {
+			if c, err = a.connectToTarget(c, a.surveySeals(cmd.Context(), a.Addrs())); err != nil {
 				return err
 			}
 			s, err := c.CancelUnseal(cmd.Context(), args[0])

@@ -3,6 +3,7 @@ package operatorcmd
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
@@ -23,8 +24,7 @@ type sealSurvey struct {
 	empty  []string     // addresses of nodes that have not joined yet
 }
 
-func (a commands) surveySeals(ctx context.Context) (s sealSurvey) {
-	addrs := a.Addrs()
+func (a commands) surveySeals(ctx context.Context, addrs []string) (s sealSurvey) {
 	for i, h := range cli.AskEach(ctx, a.App, addrs, (*client.Client).Health) {
 		m := kms.Member{APIAddr: addrs[i], Sealed: h == nil || h.Sealed}
 		if h != nil {
@@ -56,7 +56,7 @@ func (a commands) connectToTarget(c *client.Client, s sealSurvey) (*client.Clien
 
 // unsealOne is 'operator unseal' without --cluster.
 func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.UnsealRequest, args []string) error {
-	s := a.surveySeals(ctx)
+	s := a.surveySeals(ctx, a.Addrs())
 	to, err := a.connectToTarget(c, s)
 	if err != nil {
 		return err
@@ -97,19 +97,68 @@ func (a commands) remarkUnreached(s sealSurvey) {
 	}
 }
 
-// awaitUnsealed is like stillSealedMembers for a caller without an identity, who knows only the addresses. It waits
-// only briefly unless the nodes are known to have got enough shares.
-func (a commands) awaitUnsealed(ctx context.Context, enough bool) []kms.Member {
+// stillSealed returns the nodes that are still sealed after a few seconds. It waits only briefly for nodes that are not
+// known to have got enough shares. It asks the nodes too, because the leader misses a restart of one that it cannot
+// reach.
+func (a commands) stillSealed(ctx context.Context, c *client.Client, enough bool) (sealed []kms.Member) {
+	addrs := slices.Clone(a.Addrs())
+	if a.HasIdentity() {
+		for _, m := range awaitMembersUnsealed(ctx, c) {
+			if m.Sealed {
+				sealed = append(sealed, m)
+			} else if !m.Healthy && m.APIAddr != "" && !slices.Contains(addrs, m.APIAddr) {
+				addrs = append(addrs, m.APIAddr)
+			}
+		}
+	}
+
 	limit := stillSealedWait
-	if !enough {
+	if len(sealed) > 0 {
+		limit = 0
+	} else if !enough {
 		limit /= 5
 	}
+
+	for _, m := range a.awaitUnsealed(ctx, addrs, limit) {
+		if !slices.ContainsFunc(sealed, func(known kms.Member) bool { return known.Name == m.Name }) {
+			sealed = append(sealed, m)
+		}
+	}
+	return sealed
+}
+
+// awaitUnsealed returns the nodes at these addresses that are still sealed when the time is up.
+func (a commands) awaitUnsealed(ctx context.Context, addrs []string, limit time.Duration) []kms.Member {
 	patience, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		sealed := a.surveySeals(ctx).sealed
+		sealed := a.surveySeals(ctx, addrs).sealed
 		if len(sealed) == 0 || !transport.Pause(patience, stillSealedWait/20) {
 			return sealed
+		}
+	}
+}
+
+// awaitMembersUnsealed returns the members once none is sealed, or after a few seconds. It returns nil if the caller
+// may not list them.
+func awaitMembersUnsealed(ctx context.Context, c *client.Client) (members []kms.Member) {
+	ctx, cancel := context.WithTimeout(ctx, stillSealedWait)
+	defer cancel()
+
+	for {
+		answer, err := c.Members(ctx)
+		switch {
+		case err == nil:
+			members = answer.Members
+			if !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Sealed }) {
+				return members
+			}
+		case ctx.Err() == nil && kms.CodeOf(err).Class() != kms.ClassUnavailable:
+			return nil
+		}
+
+		if !transport.Pause(ctx, stillSealedWait/20) {
+			return members
 		}
 	}
 }

@@ -74,12 +74,10 @@ address: a copy of a node's disk can receive shares in that node's place.`,
 			if err != nil {
 				return err
 			}
-			a.remarkUnreached(a.surveySeals(cmd.Context()))
+			a.remarkUnreached(a.surveySeals(cmd.Context(), a.Addrs()))
 			var sealed []kms.Member
-			if !result.Sealed && a.HasIdentity() {
-				sealed = stillSealedMembers(cmd.Context(), c)
-			} else if !result.Sealed {
-				sealed = a.awaitUnsealed(cmd.Context(), len(shares) >= result.Threshold)
+			if !result.Sealed {
+				sealed = a.stillSealed(cmd.Context(), c, len(shares) >= result.Threshold)
 			}
 			for _, m := range sealed {
 				result.StillSealed = append(result.StillSealed, m.Name)
@@ -149,42 +147,17 @@ func (a commands) checkSharesArrived(ctx context.Context, sealed []kms.Member) e
 		addrs = append(addrs, m.APIAddr)
 	}
 	for i, s := range cli.AskEach(ctx, a.App, addrs, (*client.Client).SealStatus) {
-		if s != nil && s.Initialized && s.Sealed && !s.Opening {
-			return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
-				sealed[i].Name, text.ShellWord(addrs[i]))
+		if s == nil || !s.Initialized || !s.Sealed || s.Opening {
+			continue
 		}
+
+		h := cli.AskEach(ctx, a.App, addrs[i:i+1], (*client.Client).Health)[0]
+		if peers := status.UnreachablePeers(h); len(peers) > 0 && h.LeaderName == "" {
+			return fmt.Errorf("%s is still sealed, because it %s: run 'lockstep doctor'", sealed[i].Name,
+				status.DescribeUnreachable(peers[0]))
+		}
+		return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
+			sealed[i].Name, text.ShellWord(addrs[i]))
 	}
 	return nil
-}
-
-// stillSealedMembers returns the members that are still sealed after a few seconds, or nil if the caller may not list
-// members.
-func stillSealedMembers(ctx context.Context, c *client.Client) []kms.Member {
-	ctx, cancel := context.WithTimeout(ctx, stillSealedWait)
-	defer cancel()
-	tick := time.NewTicker(stillSealedWait / 20)
-	defer tick.Stop()
-	var sealed []kms.Member
-	for {
-		answer, err := c.Members(ctx)
-		switch {
-		case err == nil:
-			sealed = nil
-			for _, m := range answer.Members {
-				if m.Sealed {
-					sealed = append(sealed, m)
-				}
-			}
-			if len(sealed) == 0 {
-				return nil
-			}
-		case ctx.Err() == nil && kms.CodeOf(err).Class() != kms.ClassUnavailable:
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return sealed
-		case <-tick.C:
-		}
-	}
 }
