@@ -80,6 +80,14 @@ func (w *Network) Cut(a, b *Node) {
 	}
 }
 
+// Block refuses new connections between two nodes, as a new firewall rule does. Existing connections go on.
+func (w *Network) Block(a, b *Node) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cut[[2]string{a.peer, b.peer}] = true
+	w.cut[[2]string{b.peer, a.peer}] = true
+}
+
 // Isolate partitions a node from all other nodes.
 func (w *Network) Isolate(n *Node) {
 	for _, other := range n.c.Nodes {
