@@ -48,6 +48,8 @@ func (s *Server) openBackups(cfg config.Node) error {
 		}, Logger: s.logs.Of("service")}
 	if dir, err := filepath.Abs(cfg.Backup.To); err == nil && !strings.HasPrefix(cfg.Backup.To, store.Scheme) {
 		n.Backups.To = dir
+		// If the data has a disk of its own, the mount point of a missing share is on the root file system.
+		n.Backups.IsLocal = func() bool { return backup.SharesDevice(dir, cfg.DataDir, "/") }
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

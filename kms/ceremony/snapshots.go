@@ -135,4 +135,6 @@ type BackupAnswer struct {
 	Trouble string `json:"trouble,omitempty"`
 	// DeletionDenied is true if the node has lacked the permission to delete an expired backup for a day.
 	DeletionDenied bool `json:"deletion_denied,omitzero"`
+	// Local is true if the backup directory is on the same device as the node's data directory or root directory.
+	Local bool `json:"local,omitzero"`
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestReadOnlyDestinationIsExplained(t *testing.T) {
-	if why := publicFailureReason(&fs.PathError{Err: syscall.EROFS}); !strings.Contains(why, "ReadWritePaths=") {
+	if why := publicFailureReason(&fs.PathError{Err: syscall.EROFS}); !strings.Contains(why, "ProtectSystem=full") {
 		t.Error(why)
 	}
 }

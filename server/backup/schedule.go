@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -56,6 +57,11 @@ type Schedule struct {
 	// OnEvent is called with EventSaved or EventRemoved and the name of the backup.
 	OnEvent func(event, file string)
 	Logger  *slog.Logger
+	// IsLocal reports whether the backup directory is on this node's own disk. It may block. It is nil for a bucket.
+	IsLocal func() bool
+
+	local          atomic.Bool  // the last result of IsLocal
+	directoryCalls atomic.Int64 // calls of IsLocal that have not returned
 
 	// nextAttempt is the earliest time of the next attempt. It and the fields below, up to mu, are owned by Run.
 	nextAttempt    time.Time
@@ -137,7 +143,8 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	due := s.startedAt
 	v := s.Keeper.FSM.View()
 	a := &ceremony.BackupAnswer{Failure: s.failure, Found: s.foreignBackups, VersionsUnseen: s.versionsUnseen,
-		Gone: s.isGone(), OldShares: hasOldShares(v, s.newest.manifest), Trouble: cmp.Or(s.unchecked, s.extraFailure)}
+		Gone: s.isGone(), OldShares: hasOldShares(v, s.newest.manifest), Trouble: cmp.Or(s.unchecked, s.extraFailure),
+		Local: s.local.Load()}
 	if !s.lookingSince.IsZero() && time.Since(s.lookingSince) > relistInterval {
 		a.Trouble = publicFailureReason(context.DeadlineExceeded)
 	}
@@ -304,7 +311,7 @@ func (s *Schedule) hasCurrent(own archive.Name) bool {
 // countForeignBackups counts the backups in the store. It is called on a node that belongs to no cluster yet. If
 // backups exist, the operator may want to restore one instead of creating a new cluster.
 func (s *Schedule) countForeignBackups(ctx context.Context) {
-	files, err := s.Store.List(ctx)
+	files, err := s.list(ctx)
 	if err != nil && ctx.Err() == nil {
 		s.Logger.WarnContext(ctx, "the backup store cannot be read", "error", err)
 	}
@@ -327,7 +334,7 @@ func (s *Schedule) look(ctx context.Context, own archive.Name, may bool) (st *in
 	s.mu.Unlock()
 	var incomplete error
 	defer func() { s.endLook(ctx, cmp.Or(err, incomplete)) }()
-	files, err := s.Store.List(ctx)
+	files, err := s.list(ctx)
 	if errors.Is(err, fs.ErrNotExist) {
 		s.setNewest(own, stored{}, false)
 	}
@@ -522,9 +529,9 @@ func publicFailureReason(err error) string {
 		return "access to the backup destination is denied"
 	case errors.Is(err, fs.ErrNotExist):
 		return "the backup destination does not exist"
-	case errors.Is(err, syscall.EROFS): // Under systemd, so is a directory that was created after the node started.
-		return "the backup destination is read-only; under systemd, check ReadWritePaths=, then restart and unseal " +
-			"the node"
+	case errors.Is(err, syscall.EROFS):
+		return "the backup destination is read-only; if it is mounted for writing, set ProtectSystem=full instead " +
+			"of ReadWritePaths= in the systemd drop-in backup.conf, then restart and unseal the node"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &network):
 		return "the backup destination does not respond"
 	case errors.Is(err, store.ErrRegion):

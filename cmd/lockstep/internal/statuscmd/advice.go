@@ -86,6 +86,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	}
 	blocked = d.runChecks(ctx, blocked)
 	d.Checklist = append(missedChecks(r, d.members), d.Checklist...)
+	d.Recommended = append(d.Recommended, localBackups(r)...)
 	if l := r.Level; l == nil {
 		r.Skip("the upgrade level", "no node reports it")
 	} else if l.Held && l.Next != 0 {

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -11,5 +13,20 @@ func TestSmallBackupDoesNotLookEmpty(t *testing.T) {
 	got := formatBackup(&ceremony.BackupAnswer{Made: &testNow, Bytes: 5200}, false, testNow)
 	if !strings.HasSuffix(got, ", 6 kB") {
 		t.Errorf("%q, want a size of 6 kB", got)
+	}
+}
+
+func TestLocalBackupsAreNamed(t *testing.T) {
+	node := func(name string, b *ceremony.BackupAnswer) *status.Reported {
+		return &status.Reported{Node: status.Node{Health: &wire.HealthAnswer{Name: name, Backup: b}}}
+	}
+	r := &status.Report{Nodes: []*status.Reported{{}, node("a", nil), node("b", &ceremony.BackupAnswer{})}}
+	if got := localBackups(r); got != nil {
+		t.Errorf("got %v, want no recommendation", got)
+	}
+
+	r.Nodes = append(r.Nodes, node("c", &ceremony.BackupAnswer{Local: true}))
+	if got := localBackups(r); len(got) != 1 || !strings.HasPrefix(got[0].Text, "c: ") {
+		t.Errorf("got %v, want one recommendation for c", got)
 	}
 }
