@@ -4,6 +4,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func TestSetupRemembersBackupsAndRetention(t *testing.T) {
 	for name, to := range map[string]string{"a": dir, "b": dir, "c": "s3://b/p", "d": "s3://b/p"} {
 		c, dropIn := checkedConfig(t, "prod/"+name), filesBelow(t)["prod/"+name+"/backup.conf"]
 		if c.Backup.To != to || c.Backup.Schedule != 24*time.Hour || c.Audit.RetainSize != 256<<20 ||
-			strings.HasSuffix(dropIn, "[Service]\nReadWritePaths=\"-/mnt/100%% #1: kms\"\n") != (to == dir) {
+			strings.HasSuffix(dropIn, "\n#ReadWritePaths=\"-/mnt/100%% #1: kms\"\n") != (to == dir) {
 			t.Errorf("%s: %+v %+v %s", name, c.Backup, c.Audit, dropIn)
 		}
 	}
@@ -74,5 +75,48 @@ func TestSetupWarnsOfADirectoryThatTheUnitHides(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if said := setUp(t, 0, "a=a --backup-to /home/kms"); !strings.Contains(said, "cannot keep files") {
 		t.Error(said)
+	}
+}
+
+// ReadWritePaths= would make systemd depend on the share, but nothing else allows a directory below /usr.
+func TestDropInNamesOnlyASystemDirectoryToSystemd(t *testing.T) {
+	for dir, want := range map[string]string{
+		"/mnt/b":       "[Service]\nProtectSystem=full\n",
+		"/usr/local/b": "[Service]\nReadWritePaths=\"-/usr/local/b\"\n",
+	} {
+		t.Chdir(t.TempDir())
+		said := setUp(t, 0, "a=a --audit-retain-size 1GB --backup-to "+dir)
+
+		got := regexp.MustCompile(`(?m)^#.*\n`).ReplaceAllString(filesBelow(t)["prod/a/backup.conf"], "")
+		if got != want {
+			t.Errorf("%s: got the settings %q, want %q", dir, got, want)
+		}
+		if strings.Contains(said, "Warning") != (dir != "/mnt/b") || strings.Contains(said, "outdated") {
+			t.Errorf("%s: got %q, want a warning only of a directory below /usr", dir, said)
+		}
+	}
+}
+
+func TestSetupAcceptsFoldersOfRelease6(t *testing.T) {
+	for file, old := range map[string]string{
+		"prod/a/backup.conf": "[Service]\nReadWritePaths=\"-/mnt/b\"\n",
+		"prod/a/install.sh":  `dir=$(sed -n 's/%%/%/g; s/^ReadWritePaths="-\(.*\)"$/\1/p' backup.conf)`,
+	} {
+		t.Chdir(t.TempDir())
+		const args = "a=a b=b --audit-retain-size 1GB --backup-to /mnt/b"
+		setUp(t, 0, args)
+		current := filesBelow(t)
+		mustSucceed(t, os.WriteFile(file, []byte(old), 0o644))
+
+		said := strings.Join(strings.Fields(setUp(t, 0, args)), " ")
+		if !strings.Contains(said, "is outdated for a, so") || filesBelow(t)[file] != old {
+			t.Errorf("%s: got %q, want a warning for a, and the file unchanged", file, said)
+		}
+
+		mustSucceed(t, os.Remove("prod/a/backup.conf"))
+		mustSucceed(t, os.Remove("prod/a/install.sh"))
+		if said := setUp(t, 0, args); strings.Contains(said, "Warning") || !maps.Equal(filesBelow(t), current) {
+			t.Errorf("%s: after the advice, got %q, want current files and no warning", file, said)
+		}
 	}
 }

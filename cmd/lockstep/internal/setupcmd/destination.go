@@ -1,6 +1,7 @@
 package setupcmd
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path"
@@ -22,6 +23,8 @@ var (
 	notLocal = regexp.MustCompile(`^(-$|~|[^/]{2,}:)`)
 	// hiddenDir matches what lockstep.service hides from the node, or a restart empties.
 	hiddenDir = regexp.MustCompile(`^/(home|root|tmp|var/tmp|run|var/run|dev|proc|sys)(/|$)`)
+	// systemDir matches what stays read-only under ProtectSystem=full.
+	systemDir = regexp.MustCompile(`^/(boot|efi|etc|usr)/`)
 	// takenDir matches the data directory, and directories that the printed steps must not give to the node's user.
 	takenDir = regexp.MustCompile(`^/(|boot|etc|etc/lockstep|home|media|mnt|opt|root|srv|tmp|usr|var|` +
 		`var/(backups|lib|log|tmp)|var/lib/lockstep(/data(/.*)?)?)$`)
@@ -74,10 +77,27 @@ func (p *plan) writeDropIn(dir string) error {
 	if has, err := readUpkeep(filepath.Join(dir, configFile)); err != nil || has.Backup.To != to {
 		return err
 	}
-	return outfile.Replace(file, []byte(`# Allows backups. Install in /etc/systemd/system/lockstep.service.d.
-# With the "-", the node starts even if the directory is missing.
-[Service]
-`+writablePath(to)+"\n"), 0o644)
+
+	settings := `# The node may write wherever its user may, except in /boot, /efi, /etc and /usr.
+ProtectSystem=full
+# install.sh and 'lockstep setup' read the next line. Leave it commented out: with it, the node would not start
+# while the share is down, and would not see the share when it is mounted again.
+#`
+	if systemDir.MatchString(to) {
+		settings = ""
+	}
+	const head = "# Allows backups. Install in /etc/systemd/system/lockstep.service.d.\n[Service]\n"
+	return outfile.Replace(file, []byte(head+settings+writablePath(to)+"\n"), 0o644)
+}
+
+// hasOldDropIn reports whether a node's folder has a drop-in that makes systemd depend on the backup directory, or an
+// install.sh that can read only such a drop-in.
+func (p *plan) hasOldDropIn(n node) bool {
+	dropIn, err := readText(p.path(n.name, dropInFile))
+	script, _ := readText(p.path(n.name, "install.sh"))
+	isOld := !bytes.Contains(dropIn, []byte("\nProtectSystem=full")) ||
+		bytes.Contains(script, []byte("^ReadWritePaths"))
+	return err == nil && isOld && !n.sharesMachine(p.all)
 }
 
 // backupNote says what a node's destination needs before the node starts.

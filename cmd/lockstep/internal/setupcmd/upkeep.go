@@ -126,7 +126,7 @@ func (p *plan) rememberUpkeep(dir string) error {
 
 // warnOfUpkeep names what the nodes lack. It reads their files, which may have been edited since an earlier run.
 func (p *plan) warnOfUpkeep(app *cli.App) {
-	var noBackups, noRetention []string
+	var noBackups, noRetention, oldDropIn []string
 	for _, n := range p.asked {
 		u, err := readUpkeep(p.path(n.name, configFile))
 		if err != nil {
@@ -135,6 +135,8 @@ func (p *plan) warnOfUpkeep(app *cli.App) {
 		}
 		if u.Backup.To == "" {
 			noBackups = append(noBackups, n.name)
+		} else if !systemDir.MatchString(u.Backup.To) && p.hasOldDropIn(n) {
+			oldDropIn = append(oldDropIn, n.name)
 		}
 		if retain, _ := time.ParseDuration(u.Audit.Retain); retain == 0 && u.Audit.RetainSize == 0 {
 			noRetention = append(noRetention, n.name)
@@ -143,6 +145,16 @@ func (p *plan) warnOfUpkeep(app *cli.App) {
 	if to := p.upkeep.Backup.To; p.usesUnit() && hiddenDir.MatchString(to) { // The nodes may run without systemd.
 		app.Say("Warning: lockstep.service cannot keep files in " + to + ", so backups will fail under systemd. " +
 			"Use a directory below /mnt or /srv.")
+	} else if p.usesUnit() && systemDir.MatchString(to) {
+		app.Say("Warning: if " + to + " is on a share that fails, the nodes will not start under systemd. " +
+			"Use a directory below /mnt or /srv.")
+	}
+	if oldDropIn != nil {
+		app.Say("Warning: backup.conf or install.sh is outdated for " + strings.Join(oldDropIn, ", ") +
+			", so a failed backup share can keep a node from starting. Delete both files from each folder, and " +
+			"repeat this command with --backup-to. On installed nodes, copy the new backup.conf to " +
+			"/etc/systemd/system/lockstep.service.d, run 'systemctl daemon-reload', and restart and unseal one " +
+			"node at a time.")
 	}
 	if noBackups != nil {
 		app.Say("Warning: without --backup-to, no backups are scheduled on " + strings.Join(noBackups, ", ") +
