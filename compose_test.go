@@ -56,7 +56,8 @@ func TestCertsScriptAddsOnlyMissingVariables(t *testing.T) {
 			dir := t.TempDir()
 			for file, content := range map[string]string{
 				"deploy/certs.sh": string(script), ".env": c.before, "certs/ca.pem": "",
-				"dist/lockstep": "#!/bin/sh\ntouch certs/$3.pem certs/$3-key.pem", "dist/docker": "#!/bin/sh\n" + c.docker,
+				"dist/lockstep": "#!/bin/sh\ntouch certs/$3.pem certs/$3-key.pem",
+				"dist/docker":   "#!/bin/sh\n" + c.docker,
 			} {
 				file = filepath.Join(dir, file)
 				err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(content), 0o755))

@@ -63,8 +63,26 @@ func (o *operator) await(command, text string, times int) {
 	})
 }
 
+func setupSteps(t *testing.T) []string { return blocks(t, installPage, "Set up the cluster", 5) }
+
+// initialize follows the page from init to the first backup.
+func (o *operator) initialize(steps []string) {
+	o.t.Helper()
+	printed := o.follow(steps[2], "")
+	o.shares = regexp.MustCompile(`lockstep1\w+`).FindAllString(printed, -1)
+	key := regexp.MustCompile(`ACCESS KEY ID +(\S+)\nSECRET ACCESS KEY +(\S+)`).FindStringSubmatch(printed)
+	if len(o.shares) != 5 || key == nil {
+		o.t.Fatal(printed)
+	}
+
+	o.unseal(steps[3])
+	export, save, _ := strings.Cut(steps[4], "\n")
+	o.exports = strings.Replace(strings.Replace(export, "...", key[1], 1), "...", key[2], 1) + "\n"
+	o.follow(save, "")
+}
+
 func TestThreeHostsByThePage(t *testing.T) {
-	steps := blocks(t, installPage, "Set up the cluster", 5)
+	steps := setupSteps(t)
 	commands := strings.Split(strings.TrimSpace(strings.ReplaceAll(strings.Join(steps, ""), "\\\n", "")), "\n")
 	if n := len(slices.Compact(slices.Sorted(slices.Values(commands)))); n > 9 {
 		t.Fatalf("the page has %d different commands", n)
@@ -81,7 +99,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 	machines := bootAll(t, shared, "desk", "kms1", "kms2", "kms3", "kms4")
 	const mount = "mount --bind /srv /mnt/backups" // Each host has its own storage.
 	for _, m := range machines {
-		m.run("root", "", mount)
+		m.run("root", "", "mount -t tmpfs -o mode=755 none /srv; "+mount)
 	}
 	o := &operator{machine: machines["desk"]}
 	o.follow("cp /mnt/*.deb .", "")
@@ -92,16 +110,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 	for _, name := range []string{"kms1", "kms2", "kms3"} {
 		install(name)
 	}
-	printed := o.follow(steps[2], "")
-	o.shares = regexp.MustCompile(`lockstep1\w+`).FindAllString(printed, -1)
-	key := regexp.MustCompile(`ACCESS KEY ID +(\S+)\nSECRET ACCESS KEY +(\S+)`).FindStringSubmatch(printed)
-	if len(o.shares) != 5 || key == nil {
-		t.Fatal(printed)
-	}
-	o.unseal(steps[3])
-	export, save, _ := strings.Cut(steps[4], "\n")
-	o.exports = strings.Replace(strings.Replace(export, "...", key[1], 1), "...", key[2], 1) + "\n"
-	o.follow(save, "")
+	o.initialize(steps)
 	t.Logf("The page's commands took %s.", time.Since(began).Round(100*time.Millisecond))
 
 	o.await("lockstep operator status --profile prod/operator", " unsealed ", 3)

@@ -1,0 +1,145 @@
+//go:build long && linux
+
+package hosts
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const (
+	sharePath = "/media/backups"
+	// mountShare mounts the same directory of the test on every machine.
+	mountShare = "mount --bind /mnt/share " + sharePath
+	// dropInOfRelease6 is what setup wrote then, without the comments.
+	dropInOfRelease6 = "[Service]\nReadWritePaths=\"-" + sharePath + "/lockstep\"\n"
+)
+
+// hangShare replaces the share with a FUSE mount that has no server. Every call to it hangs, as with a hard NFS mount.
+// Once the returned file is closed, every call fails instead.
+func hangShare(m *packagedNode) *os.File {
+	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
+	check(m.t, err)
+	m.t.Cleanup(func() { device.Close() })
+
+	m.sh("umount --lazy " + sharePath)
+	cmd := exec.Command("nsenter", "--all", "--target", m.init, "mount", "--internal-only", "--no-canonicalize",
+		"-t", "fuse", "-o", "fd=3,rootmode=40000,user_id=0,group_id=0,allow_other", "share", sharePath)
+	cmd.ExtraFiles = []*os.File{device}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		m.t.Fatalf("mounting on %s: %v: %s", m.name, err, out)
+	}
+	return device
+}
+
+// sharingCluster is three nodes that back up to one share, and their operator.
+type sharingCluster struct {
+	*operator
+	nodes []*packagedNode
+	steps []string // the page's code blocks
+}
+
+func (c *sharingCluster) wantText(out, text string, want bool) {
+	c.t.Helper()
+	if strings.Contains(strings.Join(strings.Fields(out), " "), text) != want {
+		c.t.Fatalf("got %q, want it to contain %q: %t", out, text, want)
+	}
+}
+
+func (c *sharingCluster) unsealAll() {
+	c.t.Helper()
+	c.await("lockstep operator status", " sealed ", 3)
+	c.unseal(c.steps[3])
+	c.await("lockstep operator status", " unsealed ", 3)
+}
+
+// resumes checks that the nodes serve and report the share, and that mounting it again is enough for a new backup.
+func (c *sharingCluster) resumes() {
+	c.t.Helper()
+	c.unsealAll()
+	c.await("lockstep decrypt < encrypted", "hello", 1)
+	c.await("lockstep doctor | grep -o -m1 'the backup destination does not respond'", "respond", 1)
+
+	c.nodes[0].sh("touch /tmp/remounted")
+	for _, n := range c.nodes {
+		n.sh("umount --lazy --no-canonicalize " + sharePath + "; " + mountShare)
+	}
+	c.nodes[0].await("find " + sharePath + "/lockstep -name '*.backup' -newer /tmp/remounted | grep .")
+	c.await("lockstep doctor -o json || true", "does not respond", 0)
+	c.await("lockstep operator status", " unsealed ", 3) // A restart would have sealed a node.
+}
+
+func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
+	deb, shared := os.Getenv("LOCKSTEP_TEST_DEB"), t.TempDir()
+	if deb == "" {
+		t.Skip("LOCKSTEP_TEST_DEB names no package: 'bash .ci/full hosts' builds one")
+	}
+	content, err := os.ReadFile(deb)
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(shared, "lockstep_test.deb"), content, 0o644))
+	check(t, os.Chmod(shared, 0o755))
+	check(t, os.Mkdir(filepath.Join(shared, "share"), 0o755))
+	scriptOfRelease6, err := exec.Command("git", "show", "d7b159e3:cmd/lockstep/internal/setupcmd/install.sh").Output()
+	check(t, err)
+
+	machines := bootAll(t, shared, "desk", "kms1", "kms2", "kms3")
+	c := &sharingCluster{operator: &operator{machine: machines["desk"]}, steps: setupSteps(t)}
+	setup := strings.Replace(c.steps[0], "/mnt/backups", sharePath, 1)
+	c.follow("cp /mnt/*.deb .\n"+setup+"sed -i 's/schedule: 24h/schedule: 1m/' prod/kms?/config.yaml", "")
+	c.run(user, dropInOfRelease6, "cat > prod/kms3/backup.conf")
+	c.run(user, string(scriptOfRelease6), "cat > prod/kms3/install.sh")
+
+	// The share is not mounted on kms1 during install.sh.
+	for _, name := range []string{"kms1", "kms2", "kms3"} {
+		n := &packagedNode{machine: machines[name]}
+		c.nodes = append(c.nodes, n)
+		n.sh("mount -o remount,bind,rw /mnt; mkdir " + sharePath)
+		if name != "kms1" {
+			n.sh(mountShare)
+		}
+		c.wantText(c.follow(strings.ReplaceAll(c.steps[1], "kms1", name), ""), "own disk", name == "kms1")
+	}
+	kms1, kms3 := c.nodes[0], c.nodes[2]
+	c.initialize(c.steps)
+	c.exports += "export LOCKSTEP_PROFILE=prod/operator\n"
+	c.follow("lockstep key create --alias alias/a; echo hello | lockstep encrypt alias/a > encrypted", "")
+	c.await("lockstep doctor --production || true", "Recommended:\n- kms1: backups go to the node's own disk", 1)
+	c.await("lockstep doctor || true", "own disk", 0)
+
+	kms1.sh(mountShare)
+	const reinstall = "ssh kms1.example.com\nsudo sh kms1/install.sh"
+	c.wantText(c.follow(reinstall, ""), "Warning", false)
+	c.await("lockstep doctor --production || true", "own disk", 0)
+
+	// The share fails, and all nodes restart. Only the drop-in of release 6 keeps a node from starting.
+	for _, n := range c.nodes {
+		check(t, hangShare(n).Close())
+		n.sh("systemctl restart --no-block lockstep")
+	}
+	kms3.await("journalctl --unit lockstep | grep 226/NAMESPACE")
+	_, setup, _ = strings.Cut(setup, "\n")
+	c.wantText(c.follow(setup, ""), "backup.conf or install.sh is outdated for kms3, so", true)
+	c.wantText(c.follow("rm prod/kms3/backup.conf prod/kms3/install.sh\n"+setup, ""), "Warning", false)
+	c.follow(`scp prod/kms3/backup.conf kms3.example.com:
+ssh kms3.example.com
+sudo cp backup.conf /etc/systemd/system/lockstep.service.d
+sudo systemctl daemon-reload; sudo systemctl restart lockstep`, "")
+	c.resumes()
+
+	// The share hangs, and all nodes restart. Calls to the old mount keep hanging after it has been replaced.
+	for _, n := range c.nodes {
+		hangShare(n)
+		n.sh("systemctl stop --no-block lockstep")
+	}
+	for _, n := range c.nodes {
+		n.sh("systemctl stop lockstep")
+	}
+	for _, n := range c.nodes[1:] {
+		n.sh("systemctl start lockstep")
+	}
+	c.wantText(c.follow(reinstall, ""), "backups will fail until", true)
+	c.resumes()
+}
