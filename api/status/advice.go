@@ -209,7 +209,7 @@ var Advice = map[string]string{
 	"no_quorum":     "restore nodes or the network until a majority is up; an election takes about a second",
 	"digest_split":  "keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'",
 	"clock":         "repair the machine's time synchronization",
-	"audit_blocked": "free up space on the audit disk or repair it; the node resumes automatically",
+	"audit_blocked": "free up space on the audit disk, or repair the failing sink; the node resumes automatically",
 	"stopping":      "no action is needed if the node is being restarted",
 
 	"voting_replica": "the node remains a voter while the quorum needs it: restore or add voters, or restart {} " +

@@ -19,7 +19,7 @@ type cause struct {
 var (
 	quorumSymptoms = []string{"needed", "unwell", "unheard", "bearing", "sealed", "no_lease", "no_quorum", "behind",
 		"not_joined", "told:not_joined"}
-	auditSymptoms = []string{"audit_sink", "audit_files", "no_quorum", "unheard", "bearing"}
+	auditSymptoms = []string{"audit_files", "no_quorum", "unheard", "bearing"}
 	joinDetails   = []string{"told:membership", "told:not_joined", "told:receiving_snapshot"}
 )
 
@@ -32,7 +32,7 @@ var causes = []cause{
 	{topic: "unknown_ca"},
 	{topic: "proxy"},
 	{"disk", []string{"space"}, []string{"no_quorum", "no_lease", "unheard", "bearing", "behind", "disconnected"}},
-	{"audit_blocked", []string{"space"}, auditSymptoms},
+	{"audit_blocked", []string{"audit_sink", "space"}, auditSymptoms},
 	{"digest_split", []string{"told:digest_split"}, []string{"no_quorum"}},
 	{"emptied", nil, append([]string{"told:membership"}, quorumSymptoms...)},
 	{isolated, []string{peerNetwork}, []string{sealedAndIsolated, "disconnected", "unwell", "unheard", "bearing",

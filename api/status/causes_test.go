@@ -119,6 +119,17 @@ func TestAFailoverHidesNoOtherCause(t *testing.T) {
 	}
 }
 
+// The sink may be a collector, and the audit disk healthy.
+func TestBlockedAuditLogNamesTheSink(t *testing.T) {
+	r := clusterOf("up up audit_blocked", nil)
+	r.Warn("audit_sink", "%s: the audit sink syslog+tcp://logs:514 is not accepting records", "c")
+
+	got := r.Causes(r.Findings)[0]
+	if !strings.Contains(got.Text, "syslog+tcp://logs:514") || !strings.Contains(got.Advice, "sink") {
+		t.Errorf("the next step is %+v, want it to name the sink and advise repairing it", got)
+	}
+}
+
 func TestCausesArePlainEnglish(t *testing.T) {
 	for reason, want := range reasonTexts {
 		r := clusterOf("up "+reason+" "+reason, nil)
