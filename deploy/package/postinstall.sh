@@ -15,6 +15,11 @@ if [ -f /usr/local/bin/lockstep ] && [ ! -L /usr/local/bin/lockstep ]; then
   echo "lockstep: run 'ln -sf /usr/bin/lockstep /usr/local/bin/'."
 fi
 
+if grep -qs '^ReadWritePaths=' /etc/systemd/system/lockstep.service.d/backup.conf; then
+  echo "lockstep: With ReadWritePaths= in backup.conf, a failed backup share keeps the"
+  echo "lockstep: node from starting. For instructions, repeat 'lockstep setup'."
+fi
+
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload || true
 if systemctl is-active --quiet lockstep.service; then
