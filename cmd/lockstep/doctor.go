@@ -208,8 +208,11 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	backupcmd.ListOpenItems(w, "FIRST OPEN ITEMS", d.OpenItems)
 	statuscmd.AppendConnections(w, d.Connections)
 	statuscmd.AppendSites(w, d.Sites)
+	if len(d.Recommended) > 0 {
+		fmt.Fprintln(w, "\nRecommended:")
+	}
 	for _, f := range d.Recommended {
-		fmt.Fprintf(w, "\nRecommended:\n- %s\n  %s\n", f.Text, f.Advice)
+		fmt.Fprintf(w, "- %s\n  %s\n", f.Text, f.Advice)
 	}
 	if len(d.Checklist) > 0 {
 		fmt.Fprintln(w, "\nBefore production:")
