@@ -18,7 +18,7 @@ type fileWatch struct {
 	log     atomic.Pointer[platform.File] // the identity of the open log file; nil if unknown
 	missing atomic.Bool
 
-	hadIdentity, hadSnapshot bool // owned by checkFiles
+	hadIdentity, hadSnapshot, lacked bool // owned by checkFiles
 }
 
 // remember records that the file at path is the open log.
@@ -51,12 +51,11 @@ func (w *fileWatch) lacksFile(path string) bool {
 
 // checkFiles updates FilesMissing. Only one call may run at a time.
 func (l *LogStore) checkFiles() {
-	missing := l.files.lacksFile(l.path)
-	if missing && !l.FilesMissing() { // A shrink may have been replacing the file.
-		l.writeLock.Lock()
-		missing = l.files.lacksFile(l.path)
-		l.writeLock.Unlock()
-	}
+	// It takes two checks, because a shrink may be replacing the file. No lock can rule that out: a write that waits
+	// for space holds it, and a full disk is when people delete files.
+	lacks := l.files.lacksFile(l.path)
+	missing := lacks && l.files.lacked
+	l.files.lacked = lacks
 
 	if was := l.files.missing.Swap(missing); missing && !was {
 		l.options.Logger.Error("the data directory was deleted, moved or replaced; take a backup before any restart",

@@ -27,6 +27,7 @@ func TestMissingFilesAreNoticed(t *testing.T) {
 		"moved and moved back": {func(dir string, l *LogStore) error {
 			err := os.Rename(dir, dir+".old")
 			l.checkFiles()
+			l.checkFiles()
 			return errors.Join(err, os.Rename(dir+".old", dir))
 		}, false},
 		"log rewritten": {func(_ string, l *LogStore) error { return l.Rewrite() }, false},
@@ -40,7 +41,10 @@ func TestMissingFilesAreNoticed(t *testing.T) {
 			l.probeSpace()
 
 			must(t, row.change(dir, l))
+			l.writeLock.Lock() // as a write that waits for space does
 			l.probeSpace()
+			l.probeSpace()
+			l.writeLock.Unlock()
 
 			if got := l.FilesMissing(); got != row.want {
 				t.Errorf("got %t, want %t", got, row.want)
