@@ -21,6 +21,7 @@ func TestLessThanAsked(t *testing.T) {
 	}
 	unheard := beside(&node{sealed: true})
 	unheard.members.Members[0].Sealed = false // The leader has not heard of the restart.
+	unheard.members.Members[0].Name = "node-0"
 	leaving := func(what string) *node {
 		left := []ceremony.Difference{{What: what, Name: "x", How: "does not open"}}
 		return answering(kms.OpMergeSnapshot, &ceremony.MergeSnapshotAnswer{Merged: true, Left: left})
@@ -71,5 +72,16 @@ func TestMergeListsRevocations(t *testing.T) {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in:\n%s%s", want, out, problem)
 		}
+	}
+}
+
+func TestUnsealDoesNotSendSharesToARemovedNode(t *testing.T) {
+	t.Parallel()
+	members := &kms.MembersAnswer{Members: []kms.Member{{Name: "member", Voter: true, Healthy: true}}}
+	env := serve(t, &node{need: 2, members: members})
+	env["LOCKSTEP_ADDR"] += "," + serve(t, &node{sealed: true})["LOCKSTEP_ADDR"]
+
+	if code, out, problem := lockstep(t, env, "one\ntwo\n", "operator", "unseal", "--cluster"); code != 0 {
+		t.Errorf("got %d, %s%s, want success, because every member is unsealed", code, out, problem)
 	}
 }

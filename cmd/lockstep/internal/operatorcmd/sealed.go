@@ -102,13 +102,16 @@ func (a commands) remarkUnreached(s sealSurvey) {
 // reach.
 func (a commands) stillSealed(ctx context.Context, c *client.Client, enough bool) (sealed []kms.Member) {
 	addrs := slices.Clone(a.Addrs())
+	var members []kms.Member
 	if a.HasIdentity() {
-		for _, m := range awaitMembersUnsealed(ctx, c) {
-			if m.Sealed {
-				sealed = append(sealed, m)
-			} else if !m.Healthy && m.APIAddr != "" && !slices.Contains(addrs, m.APIAddr) {
-				addrs = append(addrs, m.APIAddr)
-			}
+		members = awaitMembersUnsealed(ctx, c)
+	}
+
+	for _, m := range members {
+		if m.Sealed {
+			sealed = append(sealed, m)
+		} else if !m.Healthy && m.APIAddr != "" && !slices.Contains(addrs, m.APIAddr) {
+			addrs = append(addrs, m.APIAddr)
 		}
 	}
 
@@ -120,7 +123,9 @@ func (a commands) stillSealed(ctx context.Context, c *client.Client, enough bool
 	}
 
 	for _, m := range a.awaitUnsealed(ctx, addrs, limit) {
-		if !slices.ContainsFunc(sealed, func(known kms.Member) bool { return known.Name == m.Name }) {
+		same := func(known kms.Member) bool { return known.Name == m.Name }
+		removed := len(members) > 0 && !slices.ContainsFunc(members, same)
+		if !removed && !slices.ContainsFunc(sealed, same) {
 			sealed = append(sealed, m)
 		}
 	}
