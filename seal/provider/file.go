@@ -12,6 +12,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/aead"
@@ -39,11 +41,12 @@ var statKeyFile = os.Stat
 // keyFile is a Provider whose key is in a file. The file is read on every use, because its disk may be mounted after
 // the node starts.
 type keyFile struct {
-	path string
-	busy chan struct{} // full during a read, so that a hung mount blocks at most one thread
+	path  string
+	busy  chan struct{} // full during a read, because each read of a hung mount blocks a thread
+	reads *atomic.Int64 // reads that have not returned
 }
 
-func newKeyFile(path string) keyFile { return keyFile{path, make(chan struct{}, 1)} }
+func newKeyFile(path string) keyFile { return keyFile{path, make(chan struct{}, 1), new(atomic.Int64)} }
 
 // WriteFile creates a file with a new key, readable only by its owner. It fails if the file exists.
 func WriteFile(path string) (err error) {
@@ -80,8 +83,14 @@ func (k keyFile) readInTime(ctx context.Context) (secret.Bytes, error) {
 	select {
 	case k.busy <- struct{}{}:
 		go func() {
-			defer func() { <-k.busy }()
+			// A read may hang even after the share is mounted again, so allow another, later each time.
+			release := sync.OnceFunc(func() { <-k.busy })
+			overdue := time.AfterFunc(time.Duration(k.reads.Add(1))*time.Minute, release)
 			key, err := k.read()
+			k.reads.Add(-1)
+			overdue.Stop()
+			release()
+
 			select {
 			case done <- result{key, err}:
 			case <-ctx.Done():

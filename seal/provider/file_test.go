@@ -21,11 +21,13 @@ func TestKeyFileOnAHungMount(t *testing.T) {
 		}
 
 		var stuck atomic.Int32
-		back := time.Now().Add(time.Hour)
+		back := time.Now().Add(time.Minute)
 		defer func() { statKeyFile = os.Stat }()
 		statKeyFile = func(path string) (fs.FileInfo, error) {
-			stuck.Add(1)
-			<-time.After(time.Until(back))
+			if time.Now().Before(back) {
+				stuck.Add(1)
+				<-t.Context().Done() // Mounting the share again does not end this call.
+			}
 			return os.Stat(path)
 		}
 
