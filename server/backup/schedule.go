@@ -530,8 +530,9 @@ func publicFailureReason(err error) string {
 	case errors.Is(err, fs.ErrNotExist):
 		return "the backup destination does not exist"
 	case errors.Is(err, syscall.EROFS):
-		return "the backup destination is read-only; if it is mounted for writing, set ProtectSystem=full instead " +
-			"of ReadWritePaths= in the systemd drop-in backup.conf, then restart and unseal the node"
+		return "the backup destination is read-only; if it is mounted for writing, and not below /boot, /etc or " +
+			"/usr, set ProtectSystem=full instead of ReadWritePaths= in the systemd drop-in backup.conf, run " +
+			"'systemctl daemon-reload', and restart and unseal the node"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &network):
 		return "the backup destination does not respond"
 	case errors.Is(err, store.ErrRegion):
