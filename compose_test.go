@@ -50,6 +50,8 @@ func TestCertsScriptAddsOnlyMissingVariables(t *testing.T) {
 			want: "LOCKSTEP_GID='7'\nLOCKSTEP_INIT_TOKEN='a'\n" + backups},
 		"quote": {docker: container + `"LOCKSTEP_INIT_TOKEN=a'b"`, want: "LOCKSTEP_GID='7'\n" + backups,
 			warning: "add LOCKSTEP_INIT_TOKEN to .env yourself"},
+		"other containers": {docker: container + "LOCKSTEP_INIT_TOKEN=theirs", before: "LOCKSTEP_INIT_TOKEN=own\n",
+			want: "LOCKSTEP_INIT_TOKEN=own\nLOCKSTEP_GID='7'\n" + backups, warning: "INIT_TOKEN in .env differs"},
 		"no access to Docker": {docker: "exit 1", want: backups, warning: "'docker ps' failed"},
 	} {
 		t.Run(name, func(t *testing.T) {

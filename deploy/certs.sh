@@ -52,7 +52,13 @@ fi
 if [ -e .env ] && ! chmod 0600 .env; then values=; fi # Others could read the tokens.
 while IFS= read -r line; do
   name=${line%%=*}
-  lacks "$name" || continue
+  if ! lacks "$name"; then
+    if [ -n "$ids" ] && ! grep -E "^ *(export +)?$name *=" .env | grep -qF -- "${line#*=}"; then
+      echo "certs.sh: $name in .env differs from the containers', so 'up' would recreate and seal them." \
+        "To keep them, delete that line, and run this script again." >&2
+    fi
+    continue
+  fi
   case $line in
   *[\'\\]* | *\$\{*) echo "certs.sh: add $name to .env yourself, because its value needs escaping." >&2 ;;
   *) append "$name='${line#*=}'" ;;
