@@ -138,8 +138,8 @@ func (n *node) errNoSealConfig() error {
 	}
 	if n.initialized(0) {
 		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it "+
-			"can be unsealed once it reaches a leader. If most voters are lost, see 'lockstep operator failover "+
-			"--help'.")
+			"can be unsealed once it reaches a leader. Run 'lockstep doctor' to check the network. If most voters "+
+			"are lost, see 'lockstep operator failover --help'.")
 	}
 	if n.cfg.Site != "" {
 		return kms.Errorf(kms.CodeNotInitialized, "This node has no keys. If the cluster already runs at another "+

@@ -22,10 +22,19 @@ type sealSurvey struct {
 	sealed []kms.Member // without the nodes that a failover left behind
 	silent []string     // addresses
 	empty  []string     // addresses of nodes that have not joined yet
+	cutOff []string     // names of members that a node cannot reach, and whose addresses were not asked
 }
 
 func (a commands) surveySeals(ctx context.Context, addrs []string) (s sealSurvey) {
-	for i, h := range cli.AskEach(ctx, a.App, addrs, (*client.Client).Health) {
+	nodes := cli.AskEach(ctx, a.App, addrs, (*client.Client).Health)
+	for i, h := range nodes {
+		for _, p := range status.UnreachablePeers(h) {
+			asked := func(o *client.Health) bool { return o == nil || o.Name == p.Name } // It may be the silent one.
+			if !slices.ContainsFunc(nodes, asked) && !slices.Contains(s.cutOff, p.Name) {
+				s.cutOff = append(s.cutOff, p.Name)
+			}
+		}
+
 		m := kms.Member{APIAddr: addrs[i], Sealed: h == nil || h.Sealed}
 		if h != nil {
 			m.Name = h.Name
@@ -91,6 +100,9 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 func (a commands) remarkUnreached(s sealSurvey) {
 	for _, addr := range s.silent {
 		a.Remark(text.ShellWord(addr) + " is not responding, so it may be sealed.")
+	}
+	for _, name := range s.cutOff {
+		a.Remark(name + " cannot be reached by the other nodes, so it may be sealed. Run 'lockstep doctor'.")
 	}
 	for _, addr := range s.empty {
 		a.Remark(text.ShellWord(addr) + " has not joined the cluster yet. Unseal it after it has joined.")

@@ -156,6 +156,10 @@ func (a commands) checkSharesArrived(ctx context.Context, sealed []kms.Member) e
 			return fmt.Errorf("%s is still sealed, because it %s: run 'lockstep doctor'", sealed[i].Name,
 				status.DescribeUnreachable(peers[0]))
 		}
+		if h != nil && h.Members > 1 && h.LeaderName == "" {
+			return fmt.Errorf("%s is still sealed, and has no contact with a leader: run 'lockstep doctor'",
+				sealed[i].Name)
+		}
 		return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
 			sealed[i].Name, text.ShellWord(addrs[i]))
 	}
