@@ -35,6 +35,19 @@ func TestFirstNodeOfAGrownClusterIsReplaced(t *testing.T) {
 		checkThreeVoters(in)
 	})
 
+	t.Run("it was initialized by mistake", func(t *testing.T) {
+		t.Parallel()
+		in, _ := growCluster(t)
+		replaceFirstNode(in)
+		if said := in.must("operator init"); !strings.Contains(said, "already has a cluster with keys") {
+			t.Errorf("got %s, want a warning", said)
+		}
+
+		in.awaitNextStep("separate clusters with different keys (node-0 versus node-1, node-2)")
+		restartWithPeers(in)
+		checkThreeVoters(in)
+	})
+
 	t.Run("doctor is followed", func(t *testing.T) {
 		t.Parallel()
 		in, _ := growCluster(t)
@@ -42,11 +55,7 @@ func TestFirstNodeOfAGrownClusterIsReplaced(t *testing.T) {
 		replaceFirstNode(in)
 
 		in.awaitNextStep("add the other nodes to its peers setting, and move the contents of its data_dir aside")
-		check(t, first.Stop())
-		first.Config.Peers = in.c.Nodes[1].Config.Peers
-		first.Configure(first.Config)
-		check(t, os.Rename(first.DataDir(), first.DataDir()+".aside"))
-		first.Start()
+		restartWithPeers(in)
 		checkThreeVoters(in)
 
 		// The removed node runs on at first.
@@ -94,6 +103,16 @@ func replaceFirstNode(in *incident) {
 	first.Kill()
 	first.Wipe()
 	in.awaitNextStep("start a replacement")
+	first.Start()
+}
+
+// restartWithPeers follows doctor's advice for a node that has formed a cluster of its own.
+func restartWithPeers(in *incident) {
+	first := in.c.Nodes[0]
+	check(in.t, first.Stop())
+	first.Config.Peers = in.c.Nodes[1].Config.Peers
+	first.Configure(first.Config)
+	check(in.t, os.Rename(first.DataDir(), first.DataDir()+".aside"))
 	first.Start()
 }
 

@@ -225,6 +225,9 @@ var Advice = map[string]string{
 	"disk": "if the data disk is full, free up space. If the node does not recover within a minute, as after a " +
 		"failed sync or another disk error, check the disk, then restart and unseal the node",
 
+	twoClusters: "check the addresses. If a replaced node was initialized by mistake, keep clients away from it. " +
+		"Keep a backup of it and its key shares if it has created keys, because they cannot be merged. Stop it, add " +
+		"the other nodes to its peers setting, move the contents of its data_dir aside, and start it again",
 	"own_cluster": "this empty node has formed a cluster of its own, and will not join the one that has the keys. Do " +
 		"not initialize it. Stop it, add the other nodes to its peers setting, and move the contents of its data_dir " +
 		"aside. Then start it, and run 'lockstep operator unseal --cluster'",

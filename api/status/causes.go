@@ -26,6 +26,7 @@ var (
 // causes is in the order in which an operator should act. Topics that are not listed come at the empty one.
 var causes = []cause{
 	{topic: dataDirMissing}, // Other advice may include a restart.
+	{twoClusters, nil, []string{"leaders", "site_leaders", "unheard", "behind", "bearing", "sealed"}},
 	// While a node cannot be queried or cannot write, a failover would be premature.
 	{topic: "wrong_host"},
 	{topic: "expired"},

@@ -88,6 +88,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeKMIP(n, now)
 	}
 	r.judgePeers(nil)
+	r.judgeClusters()
 	r.judgeClusterBackups()
 	r.JudgeApprovals(r.approvalsInMetrics())
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -83,5 +86,23 @@ func TestUnsealDoesNotSendSharesToARemovedNode(t *testing.T) {
 
 	if code, out, problem := lockstep(t, env, "one\ntwo\n", "operator", "unseal", "--cluster"); code != 0 {
 		t.Errorf("got %d, %s%s, want success, because every member is unsealed", code, out, problem)
+	}
+}
+
+func TestRemarksOnNodesThatWereNotAddressed(t *testing.T) {
+	t.Parallel()
+	reporting := func(h sys.Health) *node { return &node{need: 2, forming: slices.Repeat([]sys.Health{h}, 20)} }
+
+	relay := reporting(sys.Health{Initialized: true, UnreachablePeers: &[]wire.UnreachablePeer{{Name: "b"}}})
+	_, _, said := lockstep(t, serve(t, relay), "one\ntwo\n", "operator", "unseal", "--cluster")
+	if want := "b cannot be reached"; !strings.Contains(said, want) {
+		t.Errorf("unseal: got %q, want %q", said, want)
+	}
+
+	env := serve(t, &node{})
+	env["LOCKSTEP_ADDR"] += "," + serve(t, reporting(sys.Health{Initialized: true, HasKeys: true}))["LOCKSTEP_ADDR"]
+	code, _, said := lockstep(t, env, "", "operator", "init")
+	if want := "already has a cluster"; code != 0 || !strings.Contains(said, want) {
+		t.Errorf("init: got %d and %q, want success and %q", code, said, want)
 	}
 }

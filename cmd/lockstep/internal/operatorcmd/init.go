@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,6 +58,8 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 					"none of their keys. To get those back, do not use this cluster: see 'lockstep operator " +
 					"snapshot restore --help'. Otherwise, give the new cluster its own backup.to.")
 			}
+			a.remarkSecondCluster(cmd.Context())
+
 			answer, err := a.initialize(cmd.Context(), c, r)
 			if err != nil {
 				return err
@@ -79,6 +82,20 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token (LOCKSTEP_INIT_TOKEN)")
 	f.BoolVar(&r.Again, "again", false, "start over if the output of an earlier init was lost")
 	return cli.Calls(cmd, "Init")
+}
+
+// remarkSecondCluster is for an empty node that has formed a cluster of its own. Only such a node accepts an init while
+// another has keys.
+func (a commands) remarkSecondCluster(ctx context.Context) {
+	if len(a.Addrs()) < 2 {
+		return
+	}
+
+	nodes := cli.AskEach(ctx, a.App, a.Addrs(), (*client.Client).Health)
+	if slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && h.HasKeys }) {
+		a.Remark("Another of these addresses already has a cluster with keys, so this is a second one. Do not use " +
+			"it before you have run 'lockstep doctor'.")
+	}
 }
 
 // initialize waits for the cluster to elect a leader and then sends the init request. It resends the request only

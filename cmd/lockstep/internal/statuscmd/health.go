@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -85,6 +86,9 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		} else if h.Members == 0 && members == nil {
 			add("%s runs an older release, so this check needs the permission lockstep:ReadMembers", h.Name)
 		}
+	}
+	if text := status.DescribeClusters(slices.Collect(maps.Values(heard))); text != "" {
+		add("%s", text)
 	}
 	voting := 0
 	for name, h := range heard {

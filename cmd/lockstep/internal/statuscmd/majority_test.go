@@ -49,3 +49,13 @@ func TestNoStopWithoutADataDirectory(t *testing.T) {
 		t.Errorf("got %q, want the advice to take a backup", got)
 	}
 }
+
+func TestNoStopBetweenSeparateClusters(t *testing.T) {
+	nodes := votersAndReplica("abc")
+	nodes[0].Health.UnsealClusters = &[]string{"new"}
+	nodes[1].Health.UnsealClusters = &[]string{"old"}
+
+	if got := reasonsToWait(nodes, nil); len(got) != 1 || !strings.Contains(got[0], "separate clusters") {
+		t.Errorf("got %q, want the separate clusters to be named", got)
+	}
+}
