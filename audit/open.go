@@ -33,7 +33,8 @@ func Open(name string, timeout time.Duration, open func() (Sink, error)) (Sink, 
 // an Opening that keeps trying. All nodes may use that share, and Options.Require decides whether they serve meanwhile.
 func OpenCopy(name string, timeout time.Duration, open func() (Sink, error)) (Sink, error) {
 	return openOrDefer(name, timeout, open, func(err error) bool {
-		return errors.Is(err, ErrShared) || errors.As(err, new(syscall.Errno))
+		mistyped := errors.Is(err, syscall.ENOTDIR) // No failure of a share puts a file into the path.
+		return errors.Is(err, ErrShared) || (errors.As(err, new(syscall.Errno)) && !mistyped)
 	})
 }
 

@@ -21,7 +21,9 @@ func TestAuditCopyRefusesAtTheStart(t *testing.T) {
 	t.Parallel()
 	for _, require := range []int{1, 2} {
 		share := filepath.Join(t.TempDir(), "share")
-		writeFile(t, share, nil) // No directory can be created below a file.
+		if err := os.Symlink("unmounted", share); err != nil { // No directory can be created below it.
+			t.Fatal(err)
+		}
 		cfg := config.Default()
 		cfg.Name, cfg.Audit.Require, cfg.Audit.File = "n", require, filepath.Join(t.TempDir(), "audit.jsonl")
 		cfg.Audit.Sinks = []string{"file:" + filepath.Join(share, "n", "audit.jsonl")}
@@ -36,7 +38,7 @@ func TestAuditCopyRefusesAtTheStart(t *testing.T) {
 		if err := log.Event("Test"); (err == nil) != (require == 1) {
 			t.Errorf("with %d required, a record gives %v; want a refusal only with 2", require, err)
 		}
-		if got := log.Stats().Sinks[1]; got.Healthy || !errors.Is(got.LastError, syscall.ENOTDIR) {
+		if got := log.Stats().Sinks[1]; got.Healthy || !errors.Is(got.LastError, syscall.EEXIST) {
 			t.Errorf("the copy is %+v, want it unhealthy with the cause", got)
 		}
 
