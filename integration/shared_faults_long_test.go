@@ -111,8 +111,7 @@ func firewallStopsNewConnections(in *incident) {
 		in.t.Errorf("got %s, want no request for shares", said)
 	}
 
-	in.c.Net.Heal()
-	in.followDoctor("operator unseal")
+	in.c.Net.Heal() // The shares are still being relayed, so the node unseals by itself.
 }
 
 func followersAreApart(in *incident) {
