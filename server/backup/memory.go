@@ -110,12 +110,12 @@ func (k *Keeper) checkMemory(ctx context.Context, stage string, d demand) error 
 		restore := d
 		restore.drill = false
 		if short, _ := restore.shortage(members); len(short) == 0 {
-			return d.refusal(kms.CodeThrottled, nodes, limit)
+			return kms.Errorf(kms.CodeThrottled, "%s", d.refusal(nodes, limit).Message)
 		}
 	}
 
 	k.dropStage(ctx, stage)
-	return d.refusal(kms.CodeLimitExceeded, nodes, limit)
+	return d.refusal(nodes, limit)
 }
 
 // shortage returns the members that lack memory, and a limit that is enough for all of them.
@@ -137,7 +137,7 @@ func (d demand) limitFor(b memory.Budget) int64 {
 	return b.LimitToRestore(d.Size)
 }
 
-func (d demand) refusal(code kms.Code, nodes []string, limit int64) error {
+func (d demand) refusal(nodes []string, limit int64) *kms.Error {
 	what, settings, note := "This backup needs", "MemoryMax= or --memory", ""
 	if d.drill {
 		what = "A drill of this backup needs"
@@ -148,7 +148,7 @@ func (d demand) refusal(code kms.Code, nodes []string, limit int64) error {
 		note = " A newer 'lockstep' command reports the amount for the whole backup."
 	}
 
-	return kms.Errorf(code, "%s a memory limit of %d MiB on %s %s. Nothing was changed. Raise the "+
+	return kms.Errorf(kms.CodeLimitExceeded, "%s a memory limit of %d MiB on %s %s. Nothing was changed. Raise the "+
 		"limit (%s), and try again.%s",
 		what, limit>>20, text.Plural(len(nodes), "node", "nodes"), strings.Join(nodes, ", "), settings, note)
 }
