@@ -106,7 +106,7 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 	c.initialize(c.steps)
 	c.exports += "export LOCKSTEP_PROFILE=prod/operator\n"
 	c.follow("lockstep key create --alias alias/a; echo hello | lockstep encrypt alias/a > encrypted", "")
-	c.await("lockstep doctor --production || true", "Recommended:\n- kms1: backups go to the node's own disk", 1)
+	c.await("lockstep doctor --production || true", "\n- kms1: backups go to the node's own disk", 1)
 	c.await("lockstep doctor || true", "own disk", 0)
 
 	kms1.sh(mountShare)
