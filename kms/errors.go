@@ -189,7 +189,7 @@ func (c Code) Class() Class {
 type Error struct {
 	Code        Code
 	Message     string
-	Reason      string        // for ClassUnavailable: a short machine-readable word, by default the code
+	Reason      string        // a short machine-readable word: ReasonBusy, or for ClassUnavailable by default the code
 	RetryAfter  time.Duration // how long to wait before a retry, for ClassUnavailable and ClassThrottled
 	Unexplained bool          // AWS sends this error without a message, so the AWS doors omit the message too.
 	cause       error
@@ -198,6 +198,15 @@ type Error struct {
 // Errorf returns an Error with a formatted message.
 func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// ReasonBusy is the Reason of a throttled request that the node refused because it had no capacity left. The request
+// had no effect, and another node may serve it.
+const ReasonBusy = "node_busy"
+
+// Busy returns the error for a request that the node has no capacity for.
+func Busy(message string) *Error {
+	return &Error{Code: CodeThrottled, Message: message, Reason: ReasonBusy}
 }
 
 // WithoutText returns a copy of e whose message is not sent to AWS clients.

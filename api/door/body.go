@@ -159,7 +159,7 @@ func (d *Door) bodyError(w http.ResponseWriter, err error) error {
 	case err == errShortOfMemory:
 		return err
 	case errors.Is(err, errLargeBusy):
-		return kms.Errorf(kms.CodeThrottled, "Too many large requests are being read; try again later.")
+		return kms.Busy("Too many large requests are being read; try again later.")
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return kms.Errorf(kms.CodeInvalidRequest, "The body did not arrive within %s.", d.bodyTimeout)
 	default:

@@ -86,7 +86,7 @@ func (g *Limiter) Refused() uint64 { return g.refusedCount.Load() }
 
 // errBusy returns the error for a request that got no slot.
 func errBusy() error {
-	return kms.Errorf(kms.CodeThrottled,
+	return kms.Busy(
 		"The node is busy: it has reached its concurrent request limit. Try again later, or use another node.")
 }
 

@@ -24,7 +24,7 @@ const (
 )
 
 // errShortOfMemory is the refusal of a request for which the node has no memory. It is never modified.
-var errShortOfMemory error = kms.Errorf(kms.CodeThrottled,
+var errShortOfMemory error = kms.Busy(
 	"The node is short of memory and is limiting concurrent requests. Try again later, or use another node.")
 
 // memoryBudget shares the node's spare memory among the requests in progress.
