@@ -205,6 +205,23 @@ func (v *View) SecretBytes(account string) int64 {
 		v.state.SecretBytes(v.IDs().ObjectsOf(account))
 }
 
+// BytesOfSecret returns how much of SecretBytes a secret uses. It decrypts no value.
+func (v *View) BytesOfSecret(s *kms.Secret) int {
+	ref := v.IDs().Secret(s.Scope, s.Name)
+	v.read(ref.Kind, ref.ID) // Every change of a value also writes this record.
+	record, _ := v.state.GetAny(ref.Kind, ref.ID)
+	size := len(record.Body)
+
+	for _, version := range s.Versions {
+		if !version.Destroyed {
+			ref = v.IDs().SecretValue(s.Scope, s.Name, version.Version)
+			record, _ = v.state.GetAny(ref.Kind, ref.ID)
+			size += len(record.Body)
+		}
+	}
+	return size
+}
+
 // SecretsFit reports whether SecretBytes is at most limit. The state machine counts records and not bytes, so a change
 // that relies on the room lets only as many writes come first as would fit at the size largestWrite.
 func (v *View) SecretsFit(account string, limit, largestWrite int64) bool {
