@@ -163,11 +163,16 @@ type (
 		KeyID  string `json:"-" query:"key_id" is:"Key"`
 		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
 		Marker string `json:"-" query:"marker" is:"noted"`
+		// Sizes adds the size of each secret to the response. Nodes before release 7 refuse it.
+		Sizes bool `json:"-" query:"sizes" is:"noted"`
 	}
 
 	// ListSecretsAnswer is one page of secret names.
 	ListSecretsAnswer struct {
 		Names      []string `json:"names"` // the names in ascending order; folder names end in a slash
 		NextMarker string   `json:"next_marker,omitempty"`
+		// SizesKiB maps the name of each listed secret to the storage that it uses with all its versions, rounded up to
+		// whole KiB. It is present only if sizes were requested, and omits folders.
+		SizesKiB map[string]int `json:"sizes_kib,omitempty"`
 	}
 )

@@ -176,10 +176,12 @@ type ErrorBody struct {
 	Error ErrorDetail `json:"error"`
 }
 
-// ErrorDetail describes an error. For error codes of the class "unavailable", Reason is also set.
+// ErrorDetail describes an error.
 type ErrorDetail struct {
 	Code      kms.Code `json:"code"`
 	Message   string   `json:"message"`
 	RequestID string   `json:"request_id"`
-	Reason    string   `json:"reason,omitempty"`
+	// Reason gives the cause of every 503. For a 429, it is "node_busy" if the node had no capacity left, so that
+	// another node may serve the request.
+	Reason string `json:"reason,omitempty"`
 }

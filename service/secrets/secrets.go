@@ -219,7 +219,31 @@ func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 			return nil, err
 		}
 	}
-	return &kms.ListSecretsAnswer{Names: names, NextMarker: next}, nil
+	answer := &kms.ListSecretsAnswer{Names: names, NextMarker: next}
+	if q.Sizes {
+		answer.SizesKiB, err = sizesInKiB(r, names)
+	}
+	return answer, err
+}
+
+// sizesInKiB rounds up, so that the permission to list does not reveal the length of a password.
+func sizesInKiB(r *gate.Request, names []string) (map[string]int, error) {
+	if err := r.TakeTurn(); err != nil { // Each name can have hundreds of versions.
+		return nil, err
+	}
+
+	sizes := map[string]int{}
+	for _, name := range names {
+		if strings.HasSuffix(name, "/") {
+			continue
+		}
+		s, err := r.View.Secret(r.Scope, name)
+		if err != nil {
+			return nil, err
+		}
+		sizes[name] = (r.View.BytesOfSecret(s) + 1023) / 1024
+	}
+	return sizes, nil
 }
 
 // filterByKey returns the names of the secrets that have a value encrypted under the request's key.
