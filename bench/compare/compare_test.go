@@ -111,19 +111,55 @@ func TestOnlyAFollowerIsMeasured(t *testing.T) {
 }
 
 func TestSelectRows(t *testing.T) {
-	rows, err := selectRows("sign-p3*,encrypt-tls,batch-vault")
+	rows, err := selectRows("sign-p3*,encrypt-tls,batch-vault", 0)
 	want := []string{"minimal", "minimal-tls", "encrypt-tls", "batch-vault", "batch", "sign-p384"}
 	if err != nil || !slices.Equal(names(rows), want) {
 		t.Errorf("got %v, %v", names(rows), err)
 	}
 	for _, bad := range []string{"", "encrypt,nothing", "["} {
-		if _, err := selectRows(bad); err == nil {
+		if _, err := selectRows(bad, 0); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
 	for _, r := range allRows {
 		if r.baseline != "" && !slices.Contains(names(allRows), r.baseline) {
 			t.Errorf("%s: there is no row %s", r.name, r.baseline)
+		}
+	}
+}
+
+func TestRowsBesideARelease(t *testing.T) {
+	rows, err := selectRows("minimal,mac,encrypt-tls", 5)
+	want := []string{"mac@5", "mac", "encrypt-tls@5", "encrypt-tls"}
+	if err != nil || !slices.Equal(names(rows), want) {
+		t.Fatalf("got %v, %v, want %v", names(rows), err, want)
+	}
+
+	results := newTable(rows)
+	cpu := map[serverKind]float64{devCluster: 60, earlier + devCluster: 50, tlsCluster: 40, earlier + tlsCluster: 80}
+	var order []int
+	for round := range 2 {
+		for i := range rows {
+			turn := options{release: 5}.turn(round, i, len(rows))
+			order = append(order, turn)
+			results.add(rows[turn].name, measurement{cpu: cpu[rows[turn].server]})
+		}
+	}
+	if want := []int{0, 1, 2, 3, 1, 0, 3, 2}; !slices.Equal(order, want) {
+		t.Errorf("got the order %v, want %v", order, want)
+	}
+	const ratios = `
+
+CPU of mac / mac@5: 1.20 (rounds 1.20 to 1.20)
+CPU of encrypt-tls / encrypt-tls@5: 0.50 (rounds 0.50 to 0.50)
+`
+	if got := results.String(); !strings.HasSuffix(got, ratios) {
+		t.Errorf("got\n%s\nwant it to end with%s", got, ratios)
+	}
+
+	for patterns, release := range map[string]int{"minimal": 5, "encrypt": 999} {
+		if _, err := selectRows(patterns, release); err == nil {
+			t.Errorf("%s beside release %d was accepted", patterns, release)
 		}
 	}
 }
@@ -135,14 +171,14 @@ func TestEverySigningSpecHasARow(t *testing.T) {
 			specs++
 		}
 	}
-	rows, err := selectRows("sign-*")
+	rows, err := selectRows("sign-*", 0)
 	if signing := len(rows) - 1; err != nil || signing != specs { // One of the rows is the baseline.
 		t.Errorf("%d key specs can sign, but the rows are %v (%v)", specs, names(rows), err)
 	}
 }
 
 func TestTable(t *testing.T) {
-	rows, err := selectRows("encrypt,mac,one-describe")
+	rows, err := selectRows("encrypt,mac,one-describe", 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@
 //
 //	go run ./bench/compare
 //	go run ./bench/compare -rows 'encrypt,encrypt-tls,sign-*' -rounds 9 -duration 8s
+//	go run ./bench/compare -earlier -rows 'encrypt,secret'   # beside the previous release
 //	go run ./bench/compare -env-file dev.env   # use a running 'lockstep dev --vault --env-file' cluster
 package main
 
@@ -21,6 +22,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
 // options are the command's flags.
@@ -32,6 +34,7 @@ type options struct {
 	duration    time.Duration
 	basePort    int
 	envFile     string
+	release     int // the earlier release that is the baseline, or 0
 }
 
 func main() {
@@ -42,10 +45,16 @@ func main() {
 	flag.IntVar(&o.connections, "connections", 16, "keep-alive connections")
 	flag.DurationVar(&o.warmUp, "warm-up", 300*time.Millisecond, "load before each measurement")
 	flag.DurationVar(&o.duration, "duration", time.Second, "each measurement")
-	flag.IntVar(&o.basePort, "base-port", 28000, "first of the 203 ports that the servers may use")
+	flag.IntVar(&o.basePort, "base-port", 28000, "first of the 253 ports that the servers may use")
 	flag.StringVar(&o.envFile, "env-file", "",
 		"use the running cluster that wrote this file, except for rows that need other settings")
+	previous := flag.Bool("earlier", false, "compare each row with the previous release instead of its baseline")
+	flag.IntVar(&o.release, "release", 0, "like -earlier, but with the release of this number")
 	flag.Parse()
+	if *previous && o.release == 0 {
+		o.release = released.Last
+	}
+
 	lab.Main("compare", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
@@ -54,7 +63,7 @@ func run(ctx context.Context, dir string, o options) error {
 	if o.rounds < 1 {
 		return errors.New("-rounds must be at least 1")
 	}
-	rows, err := selectRows(o.rows)
+	rows, err := selectRows(o.rows, o.release)
 	if err != nil {
 		return err
 	}
@@ -74,7 +83,7 @@ func run(ctx context.Context, dir string, o options) error {
 	results := newTable(rows)
 	for round := range o.rounds {
 		for i := range targets {
-			t := targets[(round+i)%len(targets)]
+			t := targets[o.turn(round, i, len(targets))]
 			m, err := t.measure(ctx, o)
 			if err != nil {
 				return fmt.Errorf("round %d, %s: %w", round+1, t.row.name, err)
@@ -85,4 +94,12 @@ func run(ctx context.Context, dir string, o options) error {
 	}
 	fmt.Print("\n", results)
 	return nil
+}
+
+// turn returns which of n rows is measured at position i of a round.
+func (o options) turn(round, i, n int) int {
+	if o.release != 0 {
+		return i ^ (round % 2) // The two rows of a pair stay together, and alternate in going first.
+	}
+	return (round + i) % n
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto"
 	"crypto/elliptic"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -11,6 +12,8 @@ import (
 
 	"filippo.io/mldsa"
 
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -83,21 +86,51 @@ func signRow(name string, spec kms.KeySpec, algorithm kms.SigningAlgorithm, libr
 	return row{name: "sign-" + name, baseline: "minimal", request: sign(spec, algorithm), library: library}
 }
 
-// selectRows returns the rows that match one of the comma-separated patterns, together with their baselines.
-func selectRows(patterns string) ([]row, error) {
+// selectRows returns the rows that match one of the comma-separated patterns, together with their baselines. Unless
+// release is 0, the baseline of each row is the same row in that release.
+func selectRows(patterns string, release int) ([]row, error) {
 	selected := map[string]bool{}
 	for pattern := range strings.SplitSeq(patterns, ",") {
 		found := false
 		for _, r := range allRows {
 			if matches, _ := path.Match(pattern, r.name); matches { // A malformed pattern matches nothing.
-				found, selected[r.name], selected[r.baseline] = true, true, true
+				found = true
+				selected[r.name] = true
+				selected[r.baseline] = selected[r.baseline] || release == 0
 			}
 		}
 		if !found {
 			return nil, fmt.Errorf("-rows: %q matches none of %s", pattern, strings.Join(names(allRows), ", "))
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(allRows), func(r row) bool { return !selected[r.name] }), nil
+
+	rows := slices.DeleteFunc(slices.Clone(allRows), func(r row) bool { return !selected[r.name] })
+	if release == 0 {
+		return rows, nil
+	}
+	return besideRelease(rows, release)
+}
+
+// besideRelease pairs each of Lockstep's rows with the same row in an earlier release, and drops the others.
+func besideRelease(rows []row, release int) (pairs []row, err error) {
+	if testcluster.Commits[release] == "" {
+		return nil, fmt.Errorf("-release must be from 1 to %d", released.Last)
+	}
+
+	for _, now := range rows {
+		if now.server == floor || now.server == tlsFloor {
+			continue
+		}
+		then := row{name: fmt.Sprint(now.name, "@", release), server: now.server + earlier, request: now.request,
+			oneClient: now.oneClient}
+		now.baseline = then.name
+		now.library = nil // Both releases make the call.
+		pairs = append(pairs, then, now)
+	}
+	if pairs == nil {
+		return nil, errors.New("-rows matches no row of Lockstep")
+	}
+	return pairs, nil
 }
 
 func names(rows []row) []string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
@@ -25,6 +26,9 @@ const (
 	tlsCluster                      // the same with the API on TLS
 	floor                           // bench/floor
 	tlsFloor                        // bench/floor on TLS
+
+	// Added to the kind of a cluster, earlier gives the same cluster of an earlier release.
+	earlier
 )
 
 // servers starts and stops the servers of a run.
@@ -59,7 +63,7 @@ func (all *servers) start(ctx context.Context, rows []row) (err error) {
 		if all.running[r.server], err = prepareFollower(ctx, cluster); err != nil {
 			return err
 		}
-		if r.server == tlsCluster {
+		if r.server%earlier == tlsCluster {
 			all.running[r.server].tls = all.certificate.Client
 		}
 	}
@@ -76,8 +80,10 @@ func (all *servers) port(kind serverKind) int { return all.basePort + 10*int(kin
 
 // startFloor starts bench/floor, which serves plain HTTP and TLS from one process.
 func (all *servers) startFloor(ctx context.Context) error {
+	address := fmt.Sprint("127.0.0.1:", all.port(floor))
 	tlsAddress := fmt.Sprint("127.0.0.1:", all.port(tlsFloor))
-	p, address, err := lab.StartListener(ctx, filepath.Join(all.dir, "floor"), "-listen-tls", tlsAddress,
+	p, err := lab.StartListener(ctx, address, filepath.Join(all.dir, "floor"),
+		"-listen", address, "-listen-tls", tlsAddress,
 		"-cert-file", all.certificate.CertFile, "-key-file", all.certificate.KeyFile)
 	if err != nil {
 		return err
@@ -94,14 +100,18 @@ func (all *servers) startCluster(ctx context.Context, kind serverKind) (*lab.Clu
 		return lab.OpenDev(all.envFile)
 	}
 	o := lab.DevOptions{Dir: filepath.Join(all.dir, fmt.Sprint("cluster-", kind)), BasePort: all.port(kind),
-		Vault: kind == devCluster}
-	if kind == noLeanCluster {
+		Vault: kind%earlier == devCluster}
+	if kind%earlier == noLeanCluster {
 		o.Env = []string{launch.LeanHTTP + "=false"}
 	}
 	if err := os.Mkdir(o.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := os.Link(filepath.Join(all.dir, "lockstep"), filepath.Join(o.Dir, "lockstep")); err != nil {
+	program, err := all.program(kind)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Symlink(program, filepath.Join(o.Dir, "lockstep")); err != nil {
 		return nil, err
 	}
 	cluster, err := lab.StartDev(ctx, o)
@@ -109,10 +119,23 @@ func (all *servers) startCluster(ctx context.Context, kind serverKind) (*lab.Clu
 		return nil, err
 	}
 	all.stops = append(all.stops, cluster.Close)
-	if kind == tlsCluster {
+	if kind%earlier == tlsCluster {
 		err = cluster.RestartWithTLS(ctx, all.certificate)
 	}
 	return cluster, err
+}
+
+// program returns the path of a cluster's binary. An earlier release is built from the git history, and cached.
+func (all *servers) program(kind serverKind) (string, error) {
+	if kind < earlier {
+		return filepath.Abs(filepath.Join(all.dir, "lockstep"))
+	}
+
+	root, err := launch.Root()
+	if err != nil {
+		return "", err
+	}
+	return testcluster.BuildRelease(root, testcluster.Commits[all.release])
 }
 
 // server is a process that is measured: bench/floor, or a follower of a cluster.

@@ -64,7 +64,7 @@ func (t *table) formatRatio(r row) string {
 }
 
 func formatMeasurement(name string, m measurement) string {
-	line := fmt.Sprintf("%-15s %7.1f us CPU/request  %7.0f requests/s  p50 %7.0f us  p99 %7.0f us", name, m.cpu,
+	line := fmt.Sprintf("%-17s %7.1f us CPU/request  %7.0f requests/s  p50 %7.0f us  p99 %7.0f us", name, m.cpu,
 		m.perSecond, m.p50, m.p99)
 	if m.library > 0 {
 		line += fmt.Sprintf("  library %7.1f us", m.library)

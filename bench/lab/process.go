@@ -31,16 +31,13 @@ func Stop(p *launch.Process) {
 	_ = p.WaitOrKill(stopTimeout)
 }
 
-// StartListener starts a server program with a free address as its -listen flag, followed by args. It returns once
-// the program accepts connections.
-func StartListener(ctx context.Context, name string, args ...string) (p *launch.Process, address string, err error) {
-	if address, err = freeAddress(); err != nil {
-		return nil, "", err
+// StartListener starts a server program, and returns once it accepts connections at address.
+func StartListener(ctx context.Context, address, name string, args ...string) (*launch.Process, error) {
+	p, err := launch.Start(command(ctx, nil, name, args...))
+	if err != nil {
+		return nil, err
 	}
-	args = append([]string{"-listen", address}, args...)
-	if p, err = launch.Start(command(ctx, nil, name, args...)); err != nil {
-		return nil, "", err
-	}
+
 	err = p.Await(ctx, startTimeout, func() bool {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
@@ -51,19 +48,9 @@ func StartListener(ctx context.Context, name string, args ...string) (p *launch.
 	})
 	if err != nil {
 		Stop(p)
-		return nil, "", err
+		return nil, err
 	}
-	return p, address, nil
-}
-
-// freeAddress returns a loopback address that is currently unused.
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	return l.Addr().String(), nil
+	return p, nil
 }
 
 // Pause waits for d, unless ctx ends first.
