@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,19 +16,16 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
-const (
-	nodes      = 3
-	secretPath = "/v1/kv/data/" + blank
-	secretBody = `{"data":{"password":"correct horse battery staple"}}`
-)
+const nodes = 3
 
 // servers starts and stops the clusters of a run.
 type servers struct {
 	options
-	ctx           context.Context
-	dir           string
-	keys, secrets []*target // the other system first
-	stops         []func()
+	ctx    context.Context
+	dir    string
+	keys   []*target // the other system first
+	vaults []vault   // likewise
+	stops  []func()
 }
 
 func (s *servers) stop() {
@@ -40,8 +38,10 @@ func (s *servers) start() error {
 	if err := launch.Build(s.ctx, s.dir, "cmd/lockstep"); err != nil {
 		return err
 	}
-	if err := s.startEtcd(); err != nil {
-		return fmt.Errorf("starting etcd (see -etcd): %w", err)
+	if slices.Contains(s.cases, "keys") {
+		if err := s.startEtcd(); err != nil {
+			return fmt.Errorf("starting etcd (see -etcd): %w", err)
+		}
 	}
 	if s.bao != "" {
 		if err := s.startBao(); err != nil {
@@ -71,15 +71,14 @@ func (s *servers) startLockstep(name, dir string, port int) error {
 	if err != nil {
 		return err
 	}
-	var pids []int
-	for _, node := range c.Nodes {
+	pids := []int{c.Nodes[leader].PID}
+	for _, node := range c.Others(leader) {
 		pids = append(pids, node.PID)
 	}
 	s.keys = append(s.keys, &target{name: name + ", CreateKey", url: c.Nodes[leader].URL + "/v1/keys", body: "{}",
 		header: c.Root().Header(), status: http.StatusCreated, pids: pids})
-	s.secrets = append(s.secrets, &target{name: name + ", KV write", url: local(port+200+leader) + secretPath,
-		body: secretBody, header: "X-Vault-Token: " + c.Root().ID + "." + c.Root().Secret, status: http.StatusOK,
-		pids: pids})
+	s.vaults = append(s.vaults, vault{name: name, pids: pids, API: lab.API{URL: c.VaultURL(c.Nodes[leader]),
+		Token: c.Root().ID + "." + c.Root().Secret, Client: http.DefaultClient}})
 	return nil
 }
 
@@ -132,7 +131,6 @@ func (s *servers) startBao() error {
 	if err := b.Start(s.ctx); err != nil {
 		return err
 	}
-	s.secrets = append(s.secrets, &target{name: "OpenBao, KV write", url: b.URL + secretPath, body: secretBody,
-		header: "X-Vault-Token: " + b.Token, status: http.StatusOK, pids: b.PIDs})
+	s.vaults = append(s.vaults, vault{name: openBao, pids: b.PIDs, API: b.API})
 	return nil
 }

@@ -75,6 +75,28 @@ func parseStatus(status string) (m Memory, err error) {
 	return m, nil
 }
 
+// Written counts the bytes that a process has written.
+type Written struct {
+	Calls int64 // passed to write(2) and its relatives, for files and sockets alike
+	Disk  int64 // file pages that the process has caused to be written to the disk
+}
+
+// WrittenBy returns the bytes that a process has written; see proc_pid_io(5).
+func WrittenBy(pid int) (w Written, err error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	if err != nil {
+		return w, err
+	}
+
+	for name, to := range map[string]*int64{"wchar": &w.Calls, "write_bytes": &w.Disk} {
+		_, value, _ := strings.Cut(string(text), "\n"+name+":")
+		if _, err := fmt.Sscan(value, to); err != nil {
+			return w, fmt.Errorf("/proc io, %s: %w", name, err)
+		}
+	}
+	return w, nil
+}
+
 // cpuModel returns the model name of the machine's CPU.
 func cpuModel() string {
 	info, _ := os.ReadFile("/proc/cpuinfo")
