@@ -10,6 +10,8 @@
 //	go run ./bench/fleet -bao /usr/bin/bao
 //	go run ./bench/fleet -rows shared,fleet -operations encrypt
 //	go run ./bench/fleet -reconnect
+//	go run ./bench/fleet -deploy
+//	go run ./bench/fleet -neighbor
 //	go run ./bench/fleet -sizes
 //	go run ./bench/fleet -soak 30m
 package main
@@ -21,6 +23,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
@@ -32,7 +35,13 @@ type bench struct {
 	roles, sessions, rounds, connections, rate, basePort int
 	duration, soak                                       time.Duration
 	rows, operations, program, bao, tokenType            string
-	reconnect, sizes                                     bool
+	reconnect, sizes, deploy, neighbor                   bool
+	pods, noisy                                          int
+	haproxy                                              string
+	issuerDelay                                          time.Duration
+
+	settle   time.Duration // how long an election may take to show after a burst
+	noisyKey string        // type of the key that the noisy client signs with
 
 	dir      string
 	cert     lab.Certificate
@@ -41,7 +50,7 @@ type bench struct {
 }
 
 func main() {
-	var b bench
+	b := bench{settle: 2 * time.Second, noisyKey: "rsa-4096"}
 	flag.IntVar(&b.roles, "roles", 500, "roles of the fleet")
 	flag.IntVar(&b.sessions, "sessions", 5000, "sessions of the fleet")
 	flag.StringVar(&b.rows, "rows", allRows, "rows to measure; large has ten times the sessions, keys and secrets")
@@ -58,12 +67,18 @@ func main() {
 		"type of OpenBao's tokens: batch or service; with -reconnect, service also makes Lockstep store its tokens")
 	flag.BoolVar(&b.reconnect, "reconnect", false, "measure all clients connecting and logging in at once")
 	flag.BoolVar(&b.sizes, "sizes", false, "measure encryptions of up to 512 KiB")
+	flag.BoolVar(&b.deploy, "deploy", false, "measure pods logging in at once with OIDC tokens, without retries")
+	flag.IntVar(&b.pods, "pods", 1000, "pods of -deploy")
+	flag.DurationVar(&b.issuerDelay, "issuer-delay", 150*time.Millisecond, "of each response of the issuer in -deploy")
+	flag.StringVar(&b.haproxy, "haproxy", "haproxy", "HAProxy's program for -deploy; if empty, its row is left out")
+	flag.BoolVar(&b.neighbor, "neighbor", false, "measure a quiet client's latency alone and beside a noisy one")
+	flag.IntVar(&b.noisy, "noisy", 200, "concurrent RSA signatures of the noisy client in -neighbor")
 	flag.Parse()
 	lab.Main("fleet", "", b.run)
 }
 
 func (b *bench) run(ctx context.Context, dir string) (err error) {
-	if min(b.roles, b.sessions, b.rounds, b.connections, b.rate) < 1 || b.duration <= 0 {
+	if min(b.roles, b.sessions, b.rounds, b.connections, b.rate, b.pods, b.noisy) < 1 || b.duration <= 0 {
 		return errors.New("counts and durations must be positive")
 	}
 	if b.soak != 0 && b.soak < time.Minute {
@@ -75,9 +90,19 @@ func (b *bench) run(ctx context.Context, dir string) (err error) {
 	if err := checkNames(b.tokenType, "batch,service"); err != nil {
 		return err
 	}
-	if b.reconnect && b.sizes || b.soak != 0 && (b.reconnect || b.sizes) {
-		return errors.New("choose one of -soak, -reconnect and -sizes")
+	modes := []bool{b.soak != 0, b.reconnect, b.sizes, b.deploy, b.neighbor}
+	if len(slices.DeleteFunc(modes, func(chosen bool) bool { return !chosen })) > 1 {
+		return errors.New("choose one of -soak, -reconnect, -sizes, -deploy and -neighbor")
 	}
+
+	switch {
+	case b.deploy:
+		b.sessions = b.pods
+	case b.neighbor:
+		b.roles = 2
+		b.sessions = 2
+	}
+
 	b.dir = dir
 	if b.program == "" {
 		b.program, err = filepath.Join(dir, "lockstep"), launch.Build(ctx, dir, "cmd/lockstep")
@@ -90,11 +115,7 @@ func (b *bench) run(ctx context.Context, dir string) (err error) {
 	if b.cert, err = lab.NewCertificate(dir); err != nil {
 		return err
 	}
-	defer func() {
-		for _, stop := range b.stops {
-			stop()
-		}
-	}()
+	defer b.stop()
 	fmt.Printf("%s\n%d roles and %d sessions over TLS\n", lab.Environment(), b.roles, b.sessions)
 	if b.bao == "" && b.soak == 0 {
 		fmt.Println("OpenBao is left out, because -bao is not set")
@@ -106,6 +127,16 @@ func (b *bench) run(ctx context.Context, dir string) (err error) {
 		return b.runReconnect(ctx)
 	case b.sizes:
 		return b.runSizes(ctx)
+	case b.deploy:
+		return b.runDeploy(ctx)
+	case b.neighbor:
+		return b.runNeighbor(ctx)
 	}
 	return b.compare(ctx)
+}
+
+func (b *bench) stop() {
+	for _, stop := range b.stops {
+		stop()
+	}
 }

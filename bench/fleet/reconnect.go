@@ -91,10 +91,7 @@ func (b *bench) lockstepCrowds(ctx context.Context) ([]*crowd, error) {
 	if err != nil {
 		return nil, err
 	}
-	var urls []string
-	for _, n := range l.Nodes {
-		urls = append(urls, l.VaultURL(n))
-	}
+	urls := l.vaultURLs()
 	at := func(label string, urls ...string) *crowd {
 		return &crowd{fleet: l.fleet, label: label, urls: urls, secretIDs: secretIDs, cluster: l}
 	}
@@ -136,7 +133,7 @@ func (f *fleet) enableAppRole(ctx context.Context, configure func(role string) e
 func (b *bench) rush(ctx context.Context, c *crowd) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	before, err := c.term(ctx)
+	before, err := c.cluster.term(ctx)
 	if err != nil {
 		return err
 	}
@@ -156,10 +153,10 @@ func (b *bench) rush(ctx context.Context, c *crowd) error {
 	}
 	c.last = append(c.last, slices.Max(took))
 	c.median = append(c.median, lab.Median(took))
-	if err := lab.Pause(ctx, 2*time.Second); err != nil { // An election may be under way.
+	if err := lab.Pause(ctx, b.settle); err != nil { // An election may be under way.
 		return err
 	}
-	after, err := c.term(ctx)
+	after, err := c.cluster.term(ctx)
 	c.elections += after - before
 	if err != nil || c.cluster == nil || b.tokenType != "service" {
 		return err
@@ -171,13 +168,13 @@ func (b *bench) rush(ctx context.Context, c *crowd) error {
 	}})
 }
 
-// term returns the highest Raft term among the nodes.
-func (c *crowd) term(ctx context.Context) (highest float64, err error) {
-	if c.cluster == nil {
+// term returns the highest Raft term among the nodes, or 0 if l is nil.
+func (l *lockstep) term(ctx context.Context) (highest float64, err error) {
+	if l == nil {
 		return 0, nil
 	}
-	for _, url := range c.cluster.urls {
-		term, err := c.metric(ctx, url+"/metrics", "lockstep_raft_term")
+	for _, url := range l.urls {
+		term, err := l.metric(ctx, url+"/metrics", "lockstep_raft_term")
 		if err != nil {
 			return 0, err
 		}
@@ -192,7 +189,8 @@ func (b *bench) persist(ctx context.Context, c *crowd, i int) *lab.Conn {
 	for {
 		conn, err := lab.DialTLS(host, b.cert.Client)
 		if err == nil {
-			if err = c.logInAndRead(conn, host, i); err == nil {
+			body := fmt.Sprintf(`{"role_id":%q,"secret_id":%q}`, c.role(i), c.secretIDs[i%c.roles])
+			if _, err = c.logInAndRead(conn, host, i, "approle", body); err == nil {
 				return conn
 			}
 			conn.Close()
@@ -206,35 +204,44 @@ func (b *bench) persist(ctx context.Context, c *crowd, i int) *lab.Conn {
 	}
 }
 
-func (c *crowd) logInAndRead(conn *lab.Conn, host string, i int) error {
+// logInAndRead logs client i in at an auth mount, reads its secret and returns its token.
+func (f *fleet) logInAndRead(conn *lab.Conn, host string, i int, mount, body string) (token string, err error) {
 	var got struct {
 		Auth *struct {
 			Token string `json:"client_token"`
 		}
 		Data struct{ Data json.RawMessage }
 	}
-	login := lab.FormatRequest(http.MethodPost, &url.URL{Host: host, Path: "/v1/auth/approle/login"},
-		fmt.Sprintf(`{"role_id":%q,"secret_id":%q}`, c.role(i), c.secretIDs[i%c.roles]))
+	login := lab.FormatRequest(http.MethodPost, &url.URL{Host: host, Path: "/v1/auth/" + mount + "/login"}, body)
 	if err := call(conn, login, &got); err != nil {
-		return err
+		return "", fmt.Errorf("login: %w", err)
 	}
 	if got.Auth == nil {
-		return errors.New("the login returned no token")
+		return "", errors.New("login: no token")
 	}
-	read := lab.FormatRequest(http.MethodGet, &url.URL{Host: host, Path: "/v1/kv/data/" + c.name(i)}, "",
-		"X-Vault-Token: "+got.Auth.Token)
-	err := call(conn, read, &got)
-	if err == nil && string(got.Data.Data) != secretValue {
-		return errors.New("the secret has another value")
+
+	token = got.Auth.Token
+	read := lab.FormatRequest(http.MethodGet, &url.URL{Host: host, Path: "/v1/kv/data/" + f.name(i)}, "",
+		"X-Vault-Token: "+token)
+	if err := call(conn, read, &got); err != nil {
+		return "", fmt.Errorf("read: %w", err)
 	}
-	return err
+	if string(got.Data.Data) != secretValue {
+		return "", errors.New("read: the secret has another value")
+	}
+	return token, nil
+}
+
+// post formats a POST with a token to the Vault API.
+func post(host, path, token, body string) lab.Request {
+	return lab.FormatRequest(http.MethodPost, &url.URL{Host: host, Path: path}, body, "X-Vault-Token: "+token)
 }
 
 // call sends a request that must succeed, and decodes the response unless answer is nil.
 func call(conn *lab.Conn, r lab.Request, answer any) error {
 	status, body, err := conn.Do(r, time.Minute)
 	if err == nil && status != http.StatusOK {
-		return fmt.Errorf("status %d: %.300s", status, body)
+		return &lab.StatusError{Request: "status", Status: status, Body: body[:min(len(body), 300)]}
 	}
 	if err != nil || answer == nil {
 		return err

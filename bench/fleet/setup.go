@@ -185,6 +185,13 @@ func (b *bench) startLockstep(ctx context.Context, scale int) (*lockstep, error)
 		}})
 }
 
+func (l *lockstep) vaultURLs() (urls []string) {
+	for _, n := range l.Nodes {
+		urls = append(urls, l.VaultURL(n))
+	}
+	return urls
+}
+
 // connect returns a client of all nodes, which tries the given one first.
 func (l *lockstep) connect(first int, c client.Config) (*client.Client, error) {
 	first %= len(l.urls)

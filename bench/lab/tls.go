@@ -16,9 +16,11 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Certificate is a server certificate for 127.0.0.1, of the kind that 'lockstep cert server' makes.
+// Certificate is a server certificate of the kind that 'lockstep cert server' makes. It is valid for 127.0.0.1, and
+// for the name that the manual's load balancers verify.
 type Certificate struct {
 	CertFile, KeyFile string
+	CA                string      // in PEM
 	Client            *tls.Config // trusts only the certificate's CA
 }
 
@@ -28,12 +30,12 @@ func NewCertificate(dir string) (Certificate, error) {
 	if err != nil {
 		return Certificate{}, err
 	}
-	pair, err := ca.IssueServer([]string{"127.0.0.1"}, transport.Validity{})
+	pair, err := ca.IssueServer([]string{"127.0.0.1", "kms.example.com"}, transport.Validity{})
 	if err != nil {
 		return Certificate{}, err
 	}
 	c := Certificate{CertFile: filepath.Join(dir, "api.pem"), KeyFile: filepath.Join(dir, "api-key.pem"),
-		Client: &tls.Config{RootCAs: ca.Pool()}}
+		CA: string(ca.CertPEM()), Client: &tls.Config{RootCAs: ca.Pool()}}
 	return c, pair.Save(c.CertFile, c.KeyFile)
 }
 
