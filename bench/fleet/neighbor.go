@@ -37,6 +37,7 @@ type street struct {
 
 	alone, beside   latencies
 	served, refused atomic.Int64  // noisy requests
+	refusal         error         // the first
 	noisyFor        time.Duration // in all rounds
 }
 
@@ -200,7 +201,9 @@ func (s *street) signNoisily(conn *lab.Conn) error {
 
 	refusal, ok := errors.AsType[*lab.StatusError](err)
 	if ok && (refusal.Status == http.StatusTooManyRequests || refusal.Status == http.StatusServiceUnavailable) {
-		s.refused.Add(1)
+		if s.refused.Add(1) == 1 {
+			s.refusal = err
+		}
 		return nil
 	}
 	return fmt.Errorf("noisy signature: %w", err)
@@ -218,4 +221,7 @@ func (s *street) print() {
 	}
 	fmt.Printf("  noisy client: %.0f signatures a second, %d refused\n",
 		float64(s.served.Load())/s.noisyFor.Seconds(), s.refused.Load())
+	if s.refusal != nil {
+		fmt.Println("    the first with", s.refusal)
+	}
 }
