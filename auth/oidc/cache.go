@@ -22,13 +22,10 @@ const (
 )
 
 // These constants govern retries after a failed fetch. A login that needs the issuer starts a retry and waits for it,
-// so that the first login after the issuer's recovery succeeds. The waiting is limited, because the issuer may still be
-// down, and waiting logins would use up the node's capacity for concurrent requests.
+// so that the first login after the issuer's recovery succeeds. The wait is short, because the issuer may still be down.
 const (
 	retryInterval = time.Second     // delay between a failure and the next attempt
 	retryWait     = 2 * time.Second // how long a login waits for a retry
-	// At most this many logins wait for one retry. The others get the previous error immediately.
-	maxRetryWaiters = 4
 )
 
 // issuerKey identifies a cached issuer. It includes the CA, because the CA determines which servers are trusted to
@@ -53,10 +50,9 @@ type keySet struct {
 
 // pendingFetch is one fetch, shared by all callers that wait for it.
 type pendingFetch struct {
-	done         chan struct{} // closed once the fields set and err are final
-	set          *keySet
-	err          error
-	retryWaiters int // guarded by Verifier.mu: logins waiting despite an earlier failure
+	done chan struct{} // closed once the fields set and err are final
+	set  *keySet
+	err  error
 }
 
 // currentKeys returns the keys of p's issuer. It uses fresh cached keys if possible, and otherwise fetches them. It
@@ -70,7 +66,8 @@ func (v *Verifier) currentKeys(ctx context.Context, p *Provider) (*keySet, error
 		defer v.mu.Unlock()
 		return s.set, nil
 	}
-	if s.pending == nil && s.failure != nil && s.usable(now) && now.Sub(s.failedAt) < staleInterval {
+	// Only the login that starts a retry waits for it, if the stale keys can serve the others.
+	if s.failure != nil && s.usable(now) && (s.pending != nil || now.Sub(s.failedAt) < staleInterval) {
 		defer v.mu.Unlock()
 		return s.set, nil
 	}
@@ -122,10 +119,6 @@ func (v *Verifier) beginWait(ctx context.Context, p *Provider, s *issuerState) f
 	f, before := v.startFetch(ctx, p, s), s.failure
 	var enough <-chan time.Time
 	if before != nil {
-		if f.retryWaiters == maxRetryWaiters {
-			return func() (*keySet, error) { return nil, before }
-		}
-		f.retryWaiters++
 		enough = time.After(retryWait)
 	}
 	return func() (*keySet, error) {

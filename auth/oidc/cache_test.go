@@ -226,7 +226,7 @@ func TestCacheReturn(t *testing.T) {
 }
 
 // TestCacheCrowd runs 200 logins a second while the issuer does not respond. The issuer gets one request at a time.
-// After the first failure, only a few logins wait, and only briefly.
+// After the first failure, logins wait only briefly.
 func TestCacheCrowd(t *testing.T) {
 	withBlockedIssuer(t, func(t *testing.T, w *world, release func()) {
 		token := w.Token(with("exp", time.Now().Add(time.Hour).Unix()))
@@ -246,22 +246,37 @@ func TestCacheCrowd(t *testing.T) {
 			}
 		}
 		time.Sleep(retryWait)
-		waited := 0
 		for range seconds * each {
 			if d := <-took; d > retryWait {
 				t.Fatalf("a login took %v", d)
-			} else if d > 0 {
-				waited++
 			}
 		}
 		attempts := w.Requests(oidctest.DiscoveryPath)
-		if most := 1 + int((seconds*time.Second+retryWait)/fetchTimeout); attempts < 2 || attempts > most+1 ||
-			waited > attempts*maxRetryWaiters {
-			t.Errorf("%d requests, %d logins waited", attempts, waited)
+		if most := 1 + int((seconds*time.Second+retryWait)/fetchTimeout); attempts < 2 || attempts > most+1 {
+			t.Errorf("%d requests", attempts)
 		}
 		release()
 		time.Sleep(fetchTimeout)
 		w.accepts(t, token)
+	})
+}
+
+// One failed fetch must not fail a burst of logins that arrives after the issuer has recovered.
+func TestBurstAfterAFailure(t *testing.T) {
+	withBlockedIssuer(t, func(t *testing.T, w *world, release func()) {
+		token := w.Token(with("exp", time.Now().Add(time.Hour).Unix()))
+		w.refuses(t, token, Unreachable)
+		release()
+
+		errs := make(chan error, 100)
+		for range cap(errs) {
+			go func() { errs <- w.verify(token) }()
+		}
+		for range cap(errs) {
+			if err := <-errs; err != nil {
+				t.Error(err)
+			}
+		}
 	})
 }
 
