@@ -45,7 +45,7 @@ func TestChangesOfOneKeyGetThrough(t *testing.T) {
 }
 
 // Changes that queue for one key while the cluster is unresponsive must not use up all of the node's request slots.
-// Requests beyond an account's share are refused at once, and a request that times out in the queue does not get a
+// Requests beyond a caller's share are refused at once, and a request that times out in the queue does not get a
 // conflict error.
 func TestFewWaitForOneKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestFewWaitForOneKey(t *testing.T) {
 		first := make(chan error, 1)
 		go func() { first <- change(w.Alice, key) }()
 		synctest.Wait()
-		const share, beyond = 64, 5 // one account's share, and the number of extra requests
+		const share, beyond = 1024, 5 // one caller's share, and the number of extra requests
 		answers := make(chan error, share+beyond)
 		for range share - 1 + beyond {
 			go func() { answers <- change(w.Alice, key) }()
@@ -81,9 +81,9 @@ func TestFewWaitForOneKey(t *testing.T) {
 		for range len(answers) {
 			servicetest.Want(t, "beyond the share", <-answers, kms.CodeThrottled)
 		}
-		time.Sleep(5 * time.Second) // This advances the synctest bubble's fake clock.
+		time.Sleep(10 * time.Second) // This advances the synctest bubble's fake clock.
 		synctest.Wait()
-		for range len(answers) {
+		for range share - 1 {
 			servicetest.Want(t, "in vain", <-answers, kms.CodeUnavailable)
 		}
 		let()

@@ -40,7 +40,8 @@ type Admission struct {
 	refusal  error
 
 	slot          Slot
-	largeBodySlot Slot // nil for a small body
+	limiter       *Limiter // the owner of slot; nil in the waiting room
+	largeBodySlot Slot     // nil for a small body
 	memory        reservation
 
 	calls, auditBytes int
@@ -65,6 +66,7 @@ func (d *Door) AdmitTo(g *Limiter, w http.ResponseWriter, q *http.Request) *Admi
 
 func (a *Admission) takeCapacity(g *Limiter) {
 	a.door.conns.Serving(a.conn)
+	a.limiter = g
 	if a.slot = a.door.acquire(g, a.request); a.slot == nil {
 		a.refusal = errBusy()
 	} else if !a.reserveMemory(a.size(), memoryPerRequest+memoryPerByte*a.size()) {
@@ -102,7 +104,7 @@ func (a *Admission) MoveTo(g *Limiter) error {
 		return errBusy()
 	}
 	release(&a.slot)
-	a.slot = slot
+	a.slot, a.limiter = slot, g
 	return nil
 }
 
@@ -124,7 +126,7 @@ func (a *Admission) Do(ctx context.Context, s Service, c *gate.Call) (*gate.Resu
 	if (q.Method == http.MethodGet || q.Method == http.MethodHead) && q.Header["Sec-Fetch-Site"] != nil {
 		c.NoCreate = true
 	}
-	c.Memory = a
+	c.Capacity = a
 	c.WaitedForMemory = a.memory.waited
 	result, err := s.Do(ctx, c)
 	a.auditBytes += c.AuditBytes

@@ -79,7 +79,7 @@ func (a *Admission) readBody(w http.ResponseWriter) error {
 // discardBody reads the rest of a throttled body for up to Config.QueueTime. A client that is still sending when the
 // connection closes sees a reset instead of the refusal.
 func (a *Admission) discardBody(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(a.door.largeBodies.patience))
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(a.door.queueTime))
 	buffer := make([]byte, initialBufferSize) // io.Discard would leave plaintext in its pool.
 	defer clear(buffer)
 	rest := io.LimitReader(a.request.Body, a.door.bodyLimit)

@@ -50,7 +50,7 @@ type Config struct {
 	// Concurrency is the number of requests that all doors together serve at a time. A request counts once its body is
 	// read. Further requests are throttled. The default is 4096.
 	Concurrency int
-	// QueueTime is how long a request beyond Concurrency or LargeBodies waits for a slot before it is throttled.
+	// QueueTime is how long a request waits for a slot of a Limiter before it is throttled.
 	QueueTime time.Duration
 	// SpareMemory returns how many bytes the requests in progress may use together. It is called for every request. If
 	// it is nil, only the number of requests is limited.
@@ -79,6 +79,8 @@ type Door struct {
 	largeBodies     *Limiter          // limits requests with a large body
 	unsentBudget    *connlimit.Budget // limits large responses that are being written
 	memory          *memoryBudget
+	waiting         waitingRoom
+	queueTime       time.Duration
 	conns           *connlimit.Pool
 	fullLogged      atomic.Pointer[time.Time]
 	buffers         buffers
@@ -118,8 +120,8 @@ func New(c Config) *Door {
 		c.Concurrency = 4096
 	}
 	d.Serving, d.memory = NewLimiter(c.Concurrency), newMemoryBudget(c.SpareMemory)
-	d.Serving.patience = c.QueueTime
-	d.largeBodies.patience = c.QueueTime
+	d.queueTime = c.QueueTime
+	d.waiting.places, d.waiting.byShare = placesPerSlot*c.Concurrency, map[string]holding{}
 	if c.MaxConnections == nil {
 		c.MaxConnections = func() int { return DefaultMaxConnections }
 	}

@@ -16,7 +16,6 @@ import (
 // cannot starve others.
 type Limiter struct {
 	slots        chan struct{} // has an element for each slot in use
-	patience     time.Duration // how long Door.acquire waits for a slot
 	refusedCount atomic.Uint64
 	reserve      slotCounter // counts the extra slots that Door.acquire hands out once limit is reached
 }
@@ -41,10 +40,13 @@ func (g *Limiter) Acquire() bool {
 // Slot is the capacity that a request holds in a Limiter.
 type Slot interface{ Release() }
 
-// acquire takes a slot of g for the request q, or returns nil if no slot is free. If g is full, acquire falls back on
-// g's reserve, so that a single client address cannot lock out all others. The reserve has half as many slots as g's
-// limit, and each address may use an eighth of the reserve. After that, the request waits in line for g.patience.
-func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
+// acquire takes a slot of g for the request q, or returns nil if it gets none within Config.QueueTime.
+func (d *Door) acquire(g *Limiter, q *http.Request) Slot { return d.acquireWithin(d.queueTime, g, q) }
+
+// acquireWithin falls back on g's reserve if g is full, so that a single client address cannot lock out all others. The
+// reserve has half as many slots as g's limit, and each address may use an eighth of the reserve. After that, the
+// request waits in line.
+func (d *Door) acquireWithin(patience time.Duration, g *Limiter, q *http.Request) Slot {
 	if g.Acquire() {
 		return g
 	}
@@ -53,7 +55,7 @@ func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
 		return p
 	}
 	p.Release()
-	return g.await(q.Context(), g.patience)
+	return g.await(q.Context(), patience)
 }
 
 // await waits in line for a slot, and returns nil if it gets none in time.

@@ -103,7 +103,7 @@ func (a *Admission) takeLane(l *lanes, size int) bool {
 	if size > maxUsualRequest {
 		g = l.large
 	}
-	a.memory.lane = a.door.acquire(g, a.request)
+	a.memory.lane = a.door.acquireWithin(0, g, a.request) // Waiting would hold memory that the node lacks.
 	return a.memory.lane != nil
 }
 

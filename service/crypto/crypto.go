@@ -105,7 +105,7 @@ func onSameKey(r *gate.Request, q *kms.ReEncryptRequest) bool {
 }
 
 // checkUsable returns nil if the key's state and usage allow the operation. It also records the key as used. For an
-// asymmetric key, whose operations are slow, it waits for the account's turn on a CPU core.
+// asymmetric key, whose operations are slow, it waits for the caller's turn on a CPU core.
 func checkUsable(r *gate.Request, k *catalog.Key) error { return checkUsableAs(r, k, k.Usage) }
 
 // checkUsableAs is like checkUsable, for a key that counts as having the given usage.

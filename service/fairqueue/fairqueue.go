@@ -1,70 +1,171 @@
-// Package fairqueue provides bounded queues for requests. Per-account limits keep one account from starving the others.
+// Package fairqueue lets jobs take turns, so that a caller with many jobs cannot hold up a caller with few.
 package fairqueue
 
 import (
+	"container/list"
 	"context"
+	"math"
 	"sync"
 )
 
-// Queue limits the number of running jobs and the number of jobs that wait to run.
-type Queue struct {
-	running chan struct{} // holds one token per running job
-	Turns
+// Unlimited is a limit that is never reached.
+const Unlimited = math.MaxInt
+
+// Set is a set of named queues, such as one for each account. The queues take turns, and so do the callers within a
+// queue. More callers therefore gain a queue nothing. The jobs of one caller start in the order of their arrival.
+// A Set is safe for concurrent use.
+type Set struct {
+	perQueue int
+
+	mu     sync.Mutex // guards all nodes
+	root   node
+	groups map[address]*node
 }
 
-// NewQueue returns a queue with three limits. The parameter running limits the jobs that run at once. The parameters
-// total and perAccount limit the jobs that run or wait, in all accounts and in one account.
-func NewQueue(running, total, perAccount int) *Queue {
-	return &Queue{running: make(chan struct{}, running), Turns: NewTurns(total, perAccount)}
+// node is the whole Set, a queue, a caller in a queue, or a job. It exists for as long as it has a job.
+type node struct {
+	address
+	limit, running, waiting int
+
+	members list.List     // in the order of their next turns
+	place   *list.Element // in parent.members
+	started chan struct{} // only for a job; closed when it may run
 }
 
-// Wait blocks until a job of the account may run. The caller must call leave when the job ends. ok is false if too many
-// jobs are waiting or if ctx ends first.
-func (q *Queue) Wait(ctx context.Context, account string) (leave func(), ok bool) {
-	if !q.Enter(account) {
-		return nil, false
+type address struct {
+	parent *node
+	name   string
+}
+
+// New returns a Set that runs at most total jobs at a time, and at most perQueue of one queue.
+func New(total, perQueue int) *Set {
+	return &Set{perQueue: perQueue, root: node{limit: total}, groups: map[address]*node{}}
+}
+
+// Turn is the place of one job in a Set.
+type Turn struct {
+	set *Set
+	job node
+}
+
+// Join adds a job, which ends with Turn.Leave. It returns nil if the caller has most jobs in the queue already.
+func (s *Set) Join(queue, caller string, most int) *Turn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	own := s.group(s.group(&s.root, queue, s.perQueue), caller, Unlimited)
+	if own.members.Len() >= max(1, most) {
+		return nil
 	}
+
+	t := &Turn{set: s, job: node{address: address{parent: own}, limit: 1, started: make(chan struct{})}}
+	t.job.place = own.members.PushBack(&t.job)
+	for n := &t.job; n != nil; n = n.parent {
+		n.waiting++
+	}
+
+	s.startNext()
+	return t
+}
+
+// Busy reports whether the queue has a job.
+func (s *Set) Busy(queue string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	return s.groups[address{&s.root, queue}] != nil
+}
+
+func (s *Set) group(parent *node, name string, limit int) *node {
+	at := address{parent, name}
+	n := s.groups[at]
+	if n == nil {
+		n = &node{address: at, limit: limit}
+		n.place = parent.members.PushBack(n)
+		s.groups[at] = n
+	}
+
+	return n
+}
+
+// startNext starts one job if the limits allow it. That is enough, because jobs join and leave one at a time.
+func (s *Set) startNext() {
+	job := s.root.next()
+	if job == nil {
+		return
+	}
+
+	for n := job; n != nil; n = n.parent {
+		n.waiting--
+		n.running++
+		n.goLast()
+	}
+
+	close(job.started)
+}
+
+// next returns the job within n whose turn it is, or nil if none may start.
+func (n *node) next() *node {
+	if n.waiting == 0 || n.running >= n.limit {
+		return nil
+	}
+	if n.started != nil {
+		return n
+	}
+
+	for e := n.members.Front(); e != nil; e = e.Next() {
+		if job := e.Value.(*node).next(); job != nil {
+			return job
+		}
+	}
+
+	return nil
+}
+
+func (n *node) goLast() {
+	if n.parent != nil {
+		n.parent.members.MoveToBack(n.place)
+	}
+}
+
+// Started reports whether the job may run.
+func (t *Turn) Started() bool {
 	select {
-	case q.running <- struct{}{}:
-		return func() { <-q.running; q.Leave(account) }, true
-	case <-ctx.Done():
-		q.Leave(account)
-		return nil, false
-	}
-}
-
-// Turns limits the number of waiting or running jobs, in total and per account.
-type Turns struct {
-	maxTotal, maxPerAccount int
-	mu                      sync.Mutex
-	byAccount               map[string]int // guarded by mu
-	total                   int            // guarded by mu: sum over all accounts
-}
-
-// NewTurns returns a Turns with the given total and per-account limits.
-func NewTurns(total, perAccount int) Turns {
-	return Turns{maxTotal: total, maxPerAccount: perAccount, byAccount: map[string]int{}}
-}
-
-// Enter admits a job of the account and reports whether the limits allowed it. If Enter returns true, the caller must
-// call Leave when the job ends.
-func (t *Turns) Enter(account string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.total >= t.maxTotal || t.byAccount[account] >= t.maxPerAccount {
+	case <-t.job.started:
+		return true
+	default:
 		return false
 	}
-	t.total++
-	t.byAccount[account]++
-	return true
 }
 
-// Leave releases the slot that Enter took.
-func (t *Turns) Leave(account string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.total--
-	if t.byAccount[account]--; t.byAccount[account] == 0 {
-		delete(t.byAccount, account)
+// Wait blocks until the job may run or ctx ends.
+func (t *Turn) Wait(ctx context.Context) {
+	select {
+	case <-t.job.started:
+	case <-ctx.Done():
 	}
+}
+
+// Leave ends the job, whether or not it has started. It must be called exactly once.
+func (t *Turn) Leave() {
+	s := t.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	ran := t.job.running > 0
+	for n := &t.job; n != nil; n = n.parent {
+		if ran {
+			n.running--
+			n.goLast() // Whoever has arrived in the meantime is next.
+		} else {
+			n.waiting--
+		}
+
+		if n.parent != nil && n.running+n.waiting == 0 {
+			n.parent.members.Remove(n.place)
+			delete(s.groups, n.address)
+		}
+	}
+
+	s.startNext()
 }

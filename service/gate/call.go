@@ -62,8 +62,8 @@ type Call struct {
 	// NoCreate keeps the call from creating anything on first use, such as a managed key. The call fails instead.
 	NoCreate bool
 
-	// Memory, if set, reserves memory for stored data, which can be far larger than the request that reads it.
-	Memory interface{ Reserve(bytes int) error }
+	// Capacity is nil if the call did not come through a door.
+	Capacity Capacity
 	// WaitedForMemory says that the node would have refused another request of this size.
 	WaitedForMemory bool
 
@@ -71,6 +71,14 @@ type Call struct {
 	AuditBytes int
 	// Authenticated is set by Do if the caller has presented valid credentials.
 	Authenticated bool
+}
+
+// Capacity is what a request holds of the node's slots and memory.
+type Capacity interface {
+	// Reserve reserves memory for stored data, which can be far larger than the request that reads it.
+	Reserve(bytes int) error
+	// MoveToWaitingRoom frees the request's slot, and reports whether it may go on waiting; see Request.Wait.
+	MoveToWaitingRoom(shares ...string) bool
 }
 
 // Result is the response to a call. If the call failed, only Epoch and Index are set.

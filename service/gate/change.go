@@ -110,7 +110,7 @@ func (r *Request) confirmChange(ctx context.Context) error {
 func (r *Request) readUnguarded() bool { return !r.confirmed && r.View.Unguarded() != "" }
 
 // runChange serves an operation that writes: it builds the transaction and proposes it. If a concurrent change
-// conflicts, it starts over, for at most conflictRetryTimeout.
+// conflicts, it starts over, for at most conflictRetryTimeout of its own turn.
 //
 // To avoid repeated conflicts, the request joins this node's queue for the first record that it writes. It does so
 // after a conflict, or if other changes are already in that queue.
@@ -152,13 +152,13 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 			continue
 		}
 		if leave == nil && len(txn.Writes) > 0 {
-			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); conflicted || r.gate.lanes.Busy(ref) {
-				waitCtx, cancel := context.WithDeadline(ctx, until)
-				leave, err = r.gate.lanes.Enter(waitCtx, r.Principal.Account, ref)
-				cancel()
-				if err != nil {
+			record := string(rune(txn.Writes[0].Kind)) + string(txn.Writes[0].ID)
+			if conflicted || r.gate.records.Turns.Busy(record) {
+				left := time.Until(until)
+				if leave, err = r.Enqueue(r.gate.records, record); err != nil {
 					return nil, err
 				}
+				until = time.Now().Add(left)
 				r.refreshView() // Other changes were applied during the wait.
 				continue
 			}
@@ -231,8 +231,8 @@ func (r *Request) replayResponse(ctx context.Context, refs []fsm.Ref, sent bool)
 	if err = r.confirm(ctx); err == nil {
 		answer, err = r.attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
 	}
-	// An unavailable error would wrongly tell the caller that nothing was changed.
-	if err != nil && sent && kms.CodeOf(err).Class() == kms.ClassUnavailable {
+	// These errors would wrongly tell the caller that nothing was changed.
+	if class := kms.CodeOf(err).Class(); sent && (class == kms.ClassUnavailable || class == kms.ClassThrottled) {
 		return nil, kms.Errorf(kms.CodeOutcomeUnknown, "This node cannot confirm whether the change was applied. "+
 			"Repeat the request with the same idempotency key.").WithCause(err)
 	}

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"log/slog"
 	"reflect"
-	"runtime"
 	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/internal/trace"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/fairqueue"
 	"github.com/lockstep-kms/lockstep/service/keystore"
 )
 
@@ -30,10 +28,8 @@ const (
 type Gate struct {
 	Config
 	*Table
-	rsaKeygenQueue *fairqueue.Queue
-	cores          *fairqueue.Cores
-	lanes          *fairqueue.Lanes // serializes changes that conflicted
-	refusalLog     *refusalLogLimiter
+	queues
+	refusalLog *refusalLogLimiter
 }
 
 // New returns a gate that serves the operations bound in t.
@@ -61,9 +57,7 @@ func New(c Config, t *Table) *Gate {
 		c.KeyStores = keystore.New(keystore.Config{})
 	}
 	t.prepareFields()
-	return &Gate{Config: c, Table: t, rsaKeygenQueue: newRSAKeygenQueue(),
-		cores: fairqueue.NewCores(runtime.GOMAXPROCS(0)),
-		lanes: fairqueue.NewLanes(), refusalLog: newRefusalLogLimiter(c.Now)}
+	return &Gate{Config: c, Table: t, queues: newQueues(c.KeyStores), refusalLog: newRefusalLogLimiter(c.Now)}
 }
 
 // Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit

@@ -30,15 +30,17 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 			"at a time.", maxProxyWait).WithCause(kms.ErrKeyStore)
 	}
 	hadTurn, began := r.releaseTurn != nil, time.Now()
-	r.EndTurn()
-	err := call(r.gate.KeyStores, keystore.Call{Store: s, Principal: r.Principal.ARN, Operation: r.Op.Name,
-		RequestID: cmp.Or(r.Call.RequestID, "-")})
+	leave, err := r.Enqueue(r.gate.proxies, s.ID)
+	if err == nil {
+		err = func() error {
+			defer leave()
+			return call(r.gate.KeyStores, keystore.Call{Store: s, Principal: r.Principal.ARN, Operation: r.Op.Name,
+				RequestID: cmp.Or(r.Call.RequestID, "-")})
+		}()
+	}
 	r.proxyWait += time.Since(began)
-	if hadTurn { // TakeTurn would start the batch over whenever the state has changed, so it might never end.
-		var ok bool
-		if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
-			return r.errContextEnded()
-		}
+	if hadTurn && !r.viewOutdated { // TakeTurn would start the batch over whenever the state has changed, so it might never end.
+		return cmp.Or(r.awaitCore(), err)
 	}
 	return err
 }

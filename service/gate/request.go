@@ -73,10 +73,13 @@ type decision struct {
 	leased     bool        // The request is served under the lease, without asking the leader.
 	validUntil int64       // see ValidUntil
 
-	workLeft      policy.Work     // remaining budget for policy evaluation
-	loopWorkSpent policy.Work     // budget spent on earlier items; see NextItem
-	releaseTurn   func()          // releases the CPU turn; see TakeTurn
-	viewOutdated  bool            // A newer view appeared while the request waited for its turn.
+	workLeft      policy.Work // remaining budget for policy evaluation
+	loopWorkSpent policy.Work // budget spent on earlier items; see NextItem
+	releaseTurn   func()      // releases the CPU turn; see TakeTurn
+	viewOutdated  bool        // A newer view appeared while the request waited for its turn.
+	waited        bool        // The request has waited long since the last Recheck.
+	restarts      int         // how often Recheck has found the view outdated
+	kept          keptTurn
 	query         auth.Query      // query of the latest decision on a key
 	facts         Facts           // facts of the latest decision
 	effect        policy.Effect   // effect of the latest decision
@@ -130,15 +133,12 @@ func Once[T any](r *Request, find func() (T, error)) (T, error) {
 // Release may be called more than once.
 func (r *Request) Release() {
 	r.EndTurn()
+	r.dropKeptTurn()
 	if r.isPinned {
 		r.isPinned = false
 		r.pin.Unpin()
 	}
 }
-
-// CheckSealed returns CodeSealed if the node was sealed while this request was running. Sealing waits only a few
-// seconds for running requests, so call CheckSealed after a long wait.
-func (r *Request) CheckSealed() error { return r.pin.Err() }
 
 // CheckSealing returns CodeSealed once sealing has begun. From then on the view no longer changes.
 func (r *Request) CheckSealing() error { return r.pin.Sealing() }

@@ -203,6 +203,7 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 		return nil, r.malformed
 	}
 	defer r.EndTurn()
+	defer r.dropKeptTurn()
 	answer, err := verdict(r)
 	if !r.viewOutdated {
 		return answer, err
@@ -210,7 +211,7 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	WipeAnswer(answer)
 	r.viewOutdated = false
 	r.refreshView()
-	return r.attempt(verdict) // The request keeps its turn on a CPU core, so it does not wait again.
+	return r.attempt(verdict) // The request keeps its turn, so it does not wait again.
 }
 
 // authenticate identifies the caller. A web identity stays anonymous until the operation has verified the token in the
@@ -253,12 +254,9 @@ func (r *Request) authenticate() error {
 	return nil
 }
 
-// takeQuota counts the request against the quota of its identity. Sessions count against their role.
+// takeQuota counts the request against the quota of its identity.
 func (r *Request) takeQuota() error {
-	id := r.Principal.UserID
-	if s := r.Principal.Session; s != nil && s.OfKey == "" {
-		id = s.RoleID
-	}
+	id := r.identity()
 	if id == "" {
 		return nil // The caller has no identity yet.
 	}

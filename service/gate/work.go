@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"runtime"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth"
@@ -14,7 +15,7 @@ const maxLoopWork = 4 * policy.MaxWork
 // maxQuickWork is how much work a policy evaluation may do before it has to wait for a CPU core with TakeTurn.
 const maxQuickWork = policy.MaxWork / 20
 
-// evaluate evaluates the policies. If the evaluation exceeds maxQuickWork, it waits for the account's CPU turn and
+// evaluate evaluates the policies. If the evaluation exceeds maxQuickWork, it waits for the caller's CPU turn and
 // starts over with the full budget.
 func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
 	if all := r.workLeft; r.releaseTurn == nil && all > maxQuickWork {
@@ -39,7 +40,7 @@ func ErrPolicyTooExpensive() error {
 		"Use fewer wildcards and policy variables in the policies, or send fewer context pairs, tags or claims.")
 }
 
-// NextItem must be called before each item of a loop that authorizes many items. It waits for the account's turn on a
+// NextItem must be called before each item of a loop that authorizes many items. It waits for the caller's turn on a
 // CPU core and resets the work budget for evaluating policies. It returns false once the items together have used up
 // maxLoopWork. It returns an error if the request's context has ended.
 func (r *Request) NextItem() (bool, error) {
@@ -86,9 +87,8 @@ func (r *Request) StartItem(index int, message any, afterSlowItem bool) error {
 // renewTurn lets the account's other requests run, and then switches to the latest view.
 func (r *Request) renewTurn() error {
 	r.EndTurn()
-	var ok bool
-	if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
-		return r.errContextEnded()
+	if err := r.awaitCore(); err != nil {
+		return err
 	}
 	if err := r.pin.Sealing(); err != nil || r.View.SameState(r.pin.View()) {
 		return err
@@ -97,23 +97,32 @@ func (r *Request) renewTurn() error {
 	return r.authenticate()
 }
 
-// TakeTurn waits for the account's turn on a CPU core; see fairqueue.Cores. Call it before work that takes much longer
-// than an encryption. The request keeps the turn until its handler returns, so the handler must not block on anything
-// else after this call.
+// TakeTurn waits for the caller's turn on a CPU core. Call it before work that takes much longer than an encryption.
+// The request keeps the turn until its handler returns, so the handler must not block on anything else after this call.
 func (r *Request) TakeTurn() error {
 	if r.releaseTurn != nil {
 		return nil
 	}
-	var ok bool
-	if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
-		return r.errContextEnded()
+	if err := r.awaitCore(); err != nil {
+		return err
 	}
-	// The wait can take seconds, during which the key may have been disabled. If the state has changed, fail a
-	// cryptographic operation here. Request.attempt sees viewOutdated and runs it again on the new state.
-	if r.viewOutdated = r.Op.Crypto && r.leased && !r.View.SameState(r.pin.View()); r.viewOutdated {
-		return kms.Errorf(kms.CodeUnavailable, "The cluster's data changed while the request was queued; try again.")
+	// A cryptographic operation has done little so far, so it starts over on a new state even after a short wait.
+	if r.Op.Crypto && r.leased && !r.View.SameState(r.pin.View()) {
+		r.viewOutdated = true
+		return errViewOutdated()
 	}
-	return r.pin.Err() // The node may have been sealed during the wait.
+	return r.Recheck()
+}
+
+func (r *Request) awaitCore() error {
+	turn, err := r.awaitTurn(r.gate.cores, r.Principal.Account)
+	if err != nil {
+		return err
+	}
+
+	r.releaseTurn = turn.Leave
+	runtime.Gosched() // Other ready goroutines run first, so that the account's other requests join the queue.
+	return nil
 }
 
 // EndTurn gives up the turn, if the request has one, so that the handler may block.

@@ -34,7 +34,8 @@ const (
 )
 
 func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
-	l := &oidcLogins{fairqueue.NewTurns(64, 8), fairqueue.NewTurns(64, 4)}
+	l := &oidcLogins{gate.Queue{Turns: fairqueue.New(64, 8), PerCaller: 128, Patience: 30 * time.Second,
+		Full: kms.Busy("The node is handling too many sign-ins; try again later.").RetryIn(time.Second)}}
 	all[kms.OpAssumeRole] = gate.Read(nil, assumeRole, gate.Lasting, gate.RequestConditions(assumeRoleConditions),
 		gate.AuditResponse(sessionAudit))
 	all[kms.OpAssumeRoleWithWebIdentity] = gate.Read(nil, l.assumeRole, gate.Lasting,
@@ -77,11 +78,11 @@ func credentialsAudit(id string, until time.Time) audit.Pair {
 	return audit.Members("credentials", audit.Texts("accessKeyId", id, "expiration", audit.Stamp(until))...)
 }
 
-// oidcLogins serves the logins with OpenID Connect tokens. It limits how many tokens are verified at once, in total and
-// per account, so that a slow issuer or a single account cannot block all other requests.
+// oidcLogins serves the logins with OpenID Connect tokens.
 type oidcLogins struct {
-	fairqueue.Turns
-	consoleSignIns fairqueue.Turns // console sign-ins that are waiting for an identity provider
+	// consoleSignIns has a queue for each account, because each sign-in opens connections to the identity provider. The
+	// callers are anonymous, so their addresses take turns.
+	consoleSignIns gate.Queue
 }
 
 // sessionParams holds the requested properties of a session.

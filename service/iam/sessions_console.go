@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/internal/text"
@@ -30,12 +29,11 @@ func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 			"administrator must add the tag %s to exactly one provider. The tag's value must be one of that "+
 			"provider's client IDs.", kms.ConsoleTag)
 	}
-	// The limit is per source address, because a single outsider could use up a per-account limit.
-	if !l.consoleSignIns.Enter(r.Call.Source) {
-		return kms.Errorf(kms.CodeThrottled,
-			"The node is handling too many sign-ins; try again later.").RetryIn(time.Second)
+	leave, err := r.Enqueue(l.consoleSignIns, account)
+	if err != nil {
+		return err
 	}
-	defer l.consoleSignIns.Leave(r.Call.Source)
+	defer leave()
 	err = ask(&tagged[0].Provider, tagged[0].Tags[kms.ConsoleTag])
 	if refusal, ok := errors.AsType[*oidc.Refusal](err); ok {
 		return errProviderRefuses(refusal)

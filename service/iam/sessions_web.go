@@ -2,6 +2,7 @@ package iam
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -162,11 +163,6 @@ func checkWebTags(t *oidc.SessionTags) error {
 // verify verifies a token against the account's provider for the token's issuer.
 func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms.RoleLogins) (
 	*catalog.Provider, *oidc.Claims, error) {
-	if !l.Enter(account) {
-		return nil, nil, kms.Errorf(kms.CodeThrottled,
-			"The node is verifying too many tokens; try again later.").RetryIn(time.Second)
-	}
-	defer l.Leave(account)
 	issuer, err := oidc.Peek(token)
 	if err != nil {
 		return nil, nil, withReason(errInvalidToken(r, token), "%v", err)
@@ -179,7 +175,13 @@ func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms
 	rules := oidcProvider(&p.Provider)
 	rules.AnyAZP = settings.AnyAZP
 	rules.Leeway = time.Duration(settings.ClockLeeway) * time.Second
-	claims, err := r.OIDC().Verify(r.Ctx, rules, token)
+
+	// Anyone can make a login wait for an issuer's keys, so each registered issuer has a share of its own.
+	var claims *oidc.Claims
+	verify := func(ctx context.Context) { claims, err = r.OIDC().Verify(ctx, rules, token) }
+	if !r.Wait(r.Ctx, verify, p.ARN(r.Partition)) {
+		return nil, nil, kms.Busy("The node is verifying too many tokens; try again later.").RetryIn(time.Second)
+	}
 	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // The token is not at fault.
 		return nil, nil, withReason(kms.Errorf(kms.CodeIssuerUnreachable,
 			"The issuer of the token cannot be reached, or did not return its signing keys; try again."), "%v", err)
@@ -187,7 +189,7 @@ func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms
 	if err != nil {
 		return nil, nil, withReason(errInvalidToken(r, token), "%v", err)
 	}
-	return p, claims, nil
+	return p, claims, r.Recheck()
 }
 
 // withReason attaches a reason to a refusal. The reason appears only in the log.

@@ -78,7 +78,7 @@ func Explain(err error, code kms.Code) error {
 	}
 	explained := kms.Errorf(code, "The external key store proxy %s.", e.text).WithCause(e)
 	if e.Fault == Busy {
-		explained.Code, explained.RetryAfter = kms.CodeThrottled, Timeout
+		explained.Code, explained.Reason, explained.RetryAfter = kms.CodeThrottled, kms.ReasonBusy, Timeout
 	}
 	return explained
 }

@@ -53,7 +53,7 @@ func (c *Client) enter(record *kms.KeyStore, operation string) (leave func(Fault
 	case operation != opHealth && s.timeouts >= hangingAfter && s.calls > 0:
 		return nil, failed(Suspended, "did not respond to recent requests in time. Try again later")
 	case operation != opHealth && s.calls >= max(1, share), c.accounts[account] >= max(1, most/2), c.calls >= most:
-		return nil, failed(Busy, "was not contacted, because this node has too many pending requests. Try again later")
+		return nil, errBusy()
 	}
 	s.calls++
 	c.accounts[account]++
@@ -69,6 +69,16 @@ func (c *Client) enter(record *kms.KeyStore, operation string) (leave func(Fault
 		}
 	}, nil
 }
+
+// CallsPerStore returns how many calls a key store usually has room for beside a health check. The gate queues the rest.
+func (c *Client) CallsPerStore() int { return max(1, c.config.MaxCalls/4-1) }
+
+func errBusy() *Error {
+	return failed(Busy, "was not contacted, because this node has too many pending requests. Try again later")
+}
+
+// ErrBusy returns the error for a caller whose call the node has no room for.
+func ErrBusy() error { return Explain(errBusy(), kms.CodeThrottled) }
 
 func (c *Client) note(record *kms.KeyStore, change func(*Status)) {
 	c.mu.Lock()

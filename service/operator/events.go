@@ -37,29 +37,30 @@ const (
 	// response.
 	searchTimeout = 700 * time.Millisecond
 
-	maxLookups           = 32 // limit on lookups that are running or waiting
-	maxLookupsPerAccount = 8  // the same limit for a single account
+	maxLookups = 64 // lookups of one caller that are running or waiting
 )
 
-// lookupQueues limits the number of concurrent searches of the audit trail, in total and per account, because each
-// search costs disk reads and memory on every node. One queue is for the searches that this node starts, and another
+// lookupQueues limits the number of concurrent searches of the audit trail, because each search
+// costs disk reads and memory on every node. One queue is for the searches that this node starts, and another
 // for those that it runs for other nodes. With one queue, two nodes could fill their queues and then wait for each
 // other forever.
 type lookupQueues struct {
-	asking    *fairqueue.Queue // lookups that this node starts across all nodes' trails
-	answering *fairqueue.Queue // searches of this node's trail for other members
+	asking    gate.Queue     // lookups that this node starts across all nodes' trails
+	answering *fairqueue.Set // searches of this node's trail for other members
 }
 
 func newLookupQueues() *lookupQueues {
-	return &lookupQueues{fairqueue.NewQueue(maxRunningLookups(), maxLookups, maxLookupsPerAccount),
-		fairqueue.NewQueue(maxRunningLookups(), maxLookups, maxLookupsPerAccount)}
+	return &lookupQueues{
+		asking: gate.Queue{Turns: fairqueue.New(maxRunningLookups(), fairqueue.Unlimited), PerCaller: maxLookups,
+			Patience: 30 * time.Second, Full: errTooManyLookups()},
+		answering: fairqueue.New(maxRunningLookups(), fairqueue.Unlimited),
+	}
 }
 
 func maxRunningLookups() int { return max(2, runtime.GOMAXPROCS(0)) }
 
 func errTooManyLookups() error {
-	return kms.Errorf(kms.CodeThrottled,
-		"Too many audit log searches are in progress; try again later.").RetryIn(time.Second)
+	return kms.Busy("Too many audit log searches are in progress; try again later.").RetryIn(time.Second)
 }
 
 func (l *lookupQueues) bind(all map[*kms.Operation]*gate.Handler) {
@@ -195,14 +196,11 @@ func (l *lookupQueues) find(r *gate.Request, ask *eventsQuestion) (found []event
 	if r.Trail() == nil {
 		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node has no audit file to search.")
 	}
-	leave, ok := l.asking.Wait(r.Ctx, r.Scope.Account)
-	if !ok {
-		return nil, 0, errTooManyLookups()
-	}
-	defer leave()
-	if err := r.CheckSealed(); err != nil { // The node was sealed while the request waited.
+	leave, err := r.Enqueue(l.asking, r.Scope.Account)
+	if err != nil {
 		return nil, 0, err
 	}
+	defer leave()
 	return findEvents(r, ask)
 }
 
@@ -350,11 +348,16 @@ type eventsAnswer struct {
 // queue.
 func (l *lookupQueues) handleEventsQuestion(ctx context.Context, s *gate.Gate, _ *catalog.View,
 	q *eventsQuestion) (any, error) {
-	leave, ok := l.answering.Wait(ctx, q.Account)
-	if !ok {
+	turn := l.answering.Join(q.Account, "", maxLookups)
+	if turn == nil {
 		return nil, errTooManyLookups()
 	}
-	defer leave()
+	defer turn.Leave()
+
+	turn.Wait(ctx)
+	if !turn.Started() {
+		return nil, errTooManyLookups()
+	}
 	return searchOwnTrail(ctx, s.NodeName, s.Trail, q)
 }
 

@@ -165,8 +165,8 @@ func TestMembersAreAnsweredInTurn(t *testing.T) {
 		return err
 	}
 	const beyond = 5
-	greedy, other := make(chan error, maxLookupsPerAccount+beyond), make(chan error, 1)
-	for range maxLookupsPerAccount + beyond {
+	greedy, other := make(chan error, maxLookups+beyond), make(chan error, 1)
+	for range maxLookups + beyond {
 		go func() { greedy <- look("greedy") }()
 	}
 	patience := time.After(time.Minute)
@@ -186,7 +186,7 @@ func TestMembersAreAnsweredInTurn(t *testing.T) {
 	if err := <-other; err != nil {
 		t.Errorf("another account: %v", err)
 	}
-	for range maxLookupsPerAccount {
+	for range maxLookups {
 		if err := <-greedy; err != nil {
 			t.Errorf("within the share: %v", err)
 		}

@@ -1,8 +1,10 @@
 package operator_test
 
 import (
+	"cmp"
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/index"
@@ -18,17 +20,20 @@ func (b *busyTrail) Search(context.Context, index.Query) (index.Page, error) {
 	return index.Page{}, nil
 }
 
-// Only a few lookups run at a time, and one account cannot starve the others.
-func TestEventsAreLookedUpInTurn(t *testing.T) {
+// Only a few lookups run at a time, and one caller cannot starve the others.
+func TestEventsAreLookedUpInTurn(t *testing.T) { synctest.Test(t, testEventsAreLookedUpInTurn) }
+
+func testEventsAreLookedUpInTurn(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	look := func(who servicetest.Credentials) error {
 		_, err := w.Do(who, kms.OpLookupEvents, &kms.LookupEventsRequest{Limit: 1000})
 		return err
 	}
+	carl := w.NewUser(t, "carl", servicetest.Permit("*", "*"))
 	trail := &busyTrail{let: make(chan struct{})}
 	w.Trail = trail
-	const share, beyond = 8, 5 // one account's share, and the number of extra requests
-	greedy, other := make(chan error, share+beyond), make(chan error, 1)
+	const share, beyond = 64, 5 // one caller's share, and the number of extra requests
+	greedy, other := make(chan error, share+beyond), make(chan error, 2)
 	for range share + beyond {
 		go func() { greedy <- look(w.Alice) }()
 	}
@@ -39,12 +44,14 @@ func TestEventsAreLookedUpInTurn(t *testing.T) {
 			servicetest.Want(t, "beyond the share", err, kms.CodeThrottled)
 		case <-patience:
 			close(trail.let)
-			t.Fatal("an account got more than its share")
+			t.Fatal("a caller got more than its share")
 		}
 	}
 	go func() { other <- look(w.Bob) }()
+	go func() { other <- look(carl) }()
+	synctest.Wait()
 	close(trail.let)
-	servicetest.Want(t, "another account", <-other, "")
+	servicetest.Want(t, "another account or user", cmp.Or(<-other, <-other), "")
 	for range share {
 		servicetest.Want(t, "within the share", <-greedy, "")
 	}

@@ -128,11 +128,11 @@ const (
 
 // reserveMemory reserves memory for reading a stored value of the given size. Admission covers small values.
 func reserveMemory(r *gate.Request, size int) error {
-	if r.Call.Memory == nil || size <= kms.DefaultMaxSecretValue+recordOverhead {
+	if r.Call.Capacity == nil || size <= kms.DefaultMaxSecretValue+recordOverhead {
 		return nil
 	}
 	if r.Op.Mutates || r.Call.Door == kms.ConsoleDoor {
-		return r.Call.Memory.Reserve(ParseCost * size)
+		return r.Call.Capacity.Reserve(ParseCost * size)
 	}
-	return r.Call.Memory.Reserve(readCost * size)
+	return r.Call.Capacity.Reserve(readCost * size)
 }

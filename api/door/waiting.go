@@ -1,0 +1,84 @@
+package door
+
+import "sync"
+
+const (
+	// placesPerSlot is the size of the waiting room, as a multiple of Config.Concurrency.
+	placesPerSlot = 4
+	// minWaitingMemory lets a few requests wait even on a node whose state fills its memory.
+	minWaitingMemory = 4 << 20
+)
+
+// waitingRoom counts the requests that have given up their slots because they wait for something slow. Each belongs to
+// shares, such as an account and a caller. A request gets a place while its shares together hold less than twice of
+// what is still free. So a lone burst can use much of the room, and yet no share can fill it.
+type waitingRoom struct {
+	places int
+
+	mu      sync.Mutex
+	total   holding
+	byShare map[string]holding // holds no zero values
+}
+
+type holding struct{ places, bytes int64 }
+
+func (h holding) plus(o holding) holding { return holding{h.places + o.places, h.bytes + o.bytes} }
+
+// place is a request's Slot in the waiting room.
+type place struct {
+	room   *waitingRoom
+	shares []string
+	bytes  int64
+}
+
+// MoveToWaitingRoom exchanges the request's slot for a place in the waiting room, and reports whether it may go on
+// waiting. Another goroutine may call it while the request's own is blocked.
+func (a *Admission) MoveToWaitingRoom(shares ...string) bool {
+	w, m := &a.door.waiting, a.door.memory
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if a.limiter != a.door.Serving { // It has a place already, or a slot that no other work needs.
+		return true
+	}
+
+	var held holding
+	for _, share := range shares {
+		held = held.plus(w.byShare[share])
+	}
+	if held.places >= 2*(int64(w.places)-w.total.places) {
+		return false
+	}
+	if m.spare != nil && held.bytes/2 >= max(m.spare()-m.reserved.Load(), minWaitingMemory-w.total.bytes) {
+		return false
+	}
+
+	p := &place{room: w, shares: shares, bytes: int64(memoryPerRequest + memoryPerByte*a.size())}
+	w.add(shares, holding{1, p.bytes})
+	release(&a.slot)
+	a.slot, a.limiter = p, nil
+	if a.size()+a.memory.stored <= maxUsualRequest {
+		release(&a.memory.lane)
+	}
+
+	return true
+}
+
+// add changes what the shares hold. The caller holds mu.
+func (w *waitingRoom) add(shares []string, h holding) {
+	w.total = w.total.plus(h)
+	for _, share := range shares {
+		w.byShare[share] = w.byShare[share].plus(h)
+		if w.byShare[share].places == 0 {
+			delete(w.byShare, share)
+		}
+	}
+}
+
+// Release implements Slot.
+func (p *place) Release() {
+	p.room.mu.Lock()
+	defer p.room.mu.Unlock()
+
+	p.room.add(p.shares, holding{-1, -p.bytes})
+}

@@ -1,0 +1,84 @@
+package door
+
+import (
+	"math"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// waitAll moves requests to the waiting room until one is refused, and returns those that wait.
+func waitAll(t *testing.T, d *Door, shares ...string) (all []*Admission) {
+	t.Helper()
+	for range 10_000 {
+		in, err := admit(d, httptest.NewRequest("GET", "/", nil))
+		if err != nil {
+			t.Fatalf("beside %d waiting requests: %v", len(all), err)
+		}
+		if !in.MoveToWaitingRoom(shares...) {
+			in.Release()
+			return all
+		}
+		all = append(all, in)
+	}
+
+	t.Fatal("the waiting room has no limit")
+	return nil
+}
+
+func TestNoShareFillsTheWaitingRoom(t *testing.T) {
+	for name, row := range map[string]struct {
+		config      Config
+		least, most int // of the first issuer
+	}{
+		"no memory limit":  {Config{Concurrency: 1024, SpareMemory: func() int64 { return math.MaxInt64 }}, 2730, 2731},
+		"120 MiB of spare": {Config{SpareMemory: func() int64 { return 120 << 20 }}, 1200, 1300},
+		"no spare memory":  {Config{SpareMemory: func() int64 { return -1 }}, 40, 44},
+	} {
+		d := New(row.config)
+		all := waitAll(t, d, "issuer")
+		if len(all) < row.least || len(all) > row.most {
+			t.Errorf("%s: %d logins wait, want %d to %d", name, len(all), row.least, row.most)
+		}
+
+		for _, shares := range [][]string{{"account", "account/noisy"}, {"account", "account/quiet"}, {"other"}} {
+			more := waitAll(t, d, shares...)
+			if len(more) == 0 {
+				t.Errorf("%s: no place is left for %v", name, shares)
+			}
+			all = append(all, more...)
+		}
+		if d.Serving.InUse() > 0 {
+			t.Errorf("%s: waiting requests hold %d slots", name, d.Serving.InUse())
+		}
+
+		for _, in := range all {
+			if !in.MoveToWaitingRoom("again") {
+				t.Fatalf("%s: a request that has a place may not wait again", name)
+			}
+			in.Release()
+		}
+		if w := &d.waiting; w.total != (holding{}) || len(w.byShare) > 0 || d.memory.reserved.Load() != 0 {
+			t.Errorf("%s: %v and %v are still held", name, w.total, w.byShare)
+		}
+	}
+}
+
+// The slots for wait=all, for example, serve a burst as the ordinary ones do.
+func TestEveryLimiterQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, own := New(Config{QueueTime: time.Second}), NewLimiter(1)
+		own.Acquire()
+		time.AfterFunc(time.Second/2, own.Release)
+
+		in, _ := admit(d, httptest.NewRequest("GET", "/", nil))
+		defer in.Release()
+		if err := in.MoveTo(own); err != nil {
+			t.Fatal(err)
+		}
+		if !in.MoveToWaitingRoom("account") || own.InUse() != 1 {
+			t.Error("waiting let the request escape its limiter")
+		}
+	})
+}

@@ -1,0 +1,95 @@
+package service_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+// crowd starts n requests and returns their errors.
+func crowd(n int, do func() error) chan error {
+	errs := make(chan error, n)
+	for range n {
+		go func() { errs <- do() }()
+	}
+
+	return errs
+}
+
+func TestManyRSAKeysAreCreatedAtOnce(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	errs := crowd(12, func() error {
+		_, err := w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.SignVerify})
+		return err
+	})
+
+	for i := range cap(errs) {
+		servicetest.Want(t, fmt.Sprint("key ", i), <-errs, "")
+	}
+}
+
+// noRoom is a door whose waiting room is full.
+type noRoom struct{}
+
+func (noRoom) Reserve(int) error                { return nil }
+func (noRoom) MoveToWaitingRoom(...string) bool { return false }
+
+// The test fills a key store's turns, because it can hold those for as long as it likes. Other queues work alike.
+func TestARequestInAQueue(t *testing.T) {
+	const turns = 63
+	for name, row := range map[string]struct {
+		meanwhile func(t *testing.T, w *world, key string)
+		noRoom    bool
+		want      kms.Code
+	}{
+		"is served": {meanwhile: func(_ *testing.T, w *world, _ string) { w.CreateKey(w.Alice) }},
+		"sees a revocation": {want: kms.CodeKeyDisabled, meanwhile: func(t *testing.T, w *world, key string) {
+			w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+		}},
+		"needs a place in the waiting room": {noRoom: true, want: kms.CodeThrottled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				base, alice := servicetest.NewestWorld(t, servicetest.Options{})
+				w := &world{World: base}
+				key := alice.NewKey(t, servicetest.KeyIn(alice.NewStore(t, "hsm"), "k")).KeyID
+				hang := make(chan struct{})
+				let := sync.OnceFunc(func() { close(hang) })
+				defer let()
+				w.Proxy.SetFault(func(*keystoretest.Exchange) { <-hang })
+				running := crowd(turns, func() error { return servicetest.TryEncrypt(w.Node, w.Alice, key) })
+				synctest.Wait()
+
+				call := servicetest.Call(w.Alice, kms.OpEncrypt,
+					&kms.EncryptRequest{KeyID: key, Plaintext: []byte("a")})
+				if row.noRoom {
+					call.Capacity = noRoom{}
+				}
+				queued := crowd(1, func() error {
+					_, err := w.Service.Do(t.Context(), call)
+					return err
+				})
+				time.Sleep(time.Second / 2) // in simulated time
+				if row.meanwhile != nil {
+					row.meanwhile(t, w, key)
+				}
+				let()
+
+				err := <-queued
+				servicetest.Want(t, "the queued request", err, row.want)
+				if row.noRoom && kms.AsError(err).Reason != kms.ReasonBusy {
+					t.Errorf("the refusal has the reason %q", kms.AsError(err).Reason)
+				}
+				for range turns {
+					<-running
+				}
+			})
+		})
+	}
+}
