@@ -225,8 +225,8 @@ type askFunc func(context.Context, *node, *options) error
 
 // tryNodes calls the function ask for one node after another, starting with the node that last responded. It stops when
 // a call succeeds, when an error cannot be retried, or when the attempts are used up. After it has tried every node, it
-// pauses for the time that the last error's Retry-After asks for. With a site, each attempt goes to the best node that
-// the round has not tried yet.
+// pauses for the time that the last error's Retry-After asks for. The Retry-After of a busy node delays only the next
+// attempt at that node. With a site, each attempt goes to the best node that the round has not tried yet.
 func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc) error {
 	order, attempts := c.nodesInTryOrder(), c.cfg.Attempts
 	preferred := int32(order[0].index)
@@ -240,21 +240,30 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 		order, attempts = c.nodes[:1], min(attempts, 2)
 	}
 	ranked, began := t.bySite && c.ranking != nil, time.Now()
-	var err error
+	var err, pauseFor error
 	failed := make([]error, len(c.nodes)) // the last error from each node
+	busy := &busyNodes{client: c, readyAt: map[*node]time.Time{}}
+	ask = busy.pace(ask)
 	o.meta.Attempts = 0
 	c.routing.charge(-1, maxDebt)
-	for i := 0; i < attempts; i++ {
-		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
-			return c.combineErrors(failed, t.isChange)
-		}
+	for i, asked := 0, 0; i < attempts; i++ {
 		at := i % len(order)
+		if at == 0 && pauseFor != nil && !pause(ctx, pauseFor) {
+			break
+		}
 		if t.anyNode() {
 			c.sortAvoided(order[at:])
 		}
 		if ranked && !c.ranking.sort(ctx, order[at:], t.isChange) {
 			continue
 		}
+		if !busy.await(ctx, order[at]) {
+			if i-asked >= len(order) { // No node can be asked in time.
+				break
+			}
+			continue
+		}
+		asked = i
 		n, others := order[at], slices.Concat(order[at+1:], order[:at])
 		if len(others) == 0 {
 			others = []*node{n}
@@ -292,10 +301,18 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 		if o.idempotencyKey == "" || !mayHaveApplied(failed[n.index]) {
 			failed[n.index] = err
 		}
+		if !isBusy(err) {
+			pauseFor = err
+		}
 		// A wait for a site can outlast the idempotency key, and a retry would then make the change a second time.
-		if ctx.Err() != nil || o.idempotencyKey != "" && mayHaveApplied(err) && time.Since(began) >= retryWindow {
+		keyExpired := o.idempotencyKey != "" && time.Since(began) >= retryWindow
+		if ctx.Err() != nil || (keyExpired && slices.ContainsFunc(failed, mayHaveApplied)) {
 			break
 		}
+	}
+	// Callers back off when they get a 429, so other nodes' errors replace it only if the call may have had an effect.
+	if refusal := busy.refusal(); refusal != nil && (t.hedged || t.slow || !slices.ContainsFunc(failed, leavesDoubt)) {
+		return refusal
 	}
 	return c.combineErrors(failed, t.isChange)
 }
@@ -368,7 +385,8 @@ func mayRetry(err error, again retryPolicy) bool {
 		return false
 	case answered:
 		class := e.Err.Code.Class()
-		return class == kms.ClassUnavailable || class == kms.ClassUnknown || e.Err.Code == kms.CodeIssuerUnreachable
+		return class == kms.ClassUnavailable || class == kms.ClassUnknown || e.Err.Code == kms.CodeIssuerUnreachable ||
+			isBusy(err)
 	default:
 		return true
 	}

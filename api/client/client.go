@@ -11,6 +11,10 @@
 // was never sent, only reads or computes, or has an idempotency key. The client adds such a key to writes itself. It
 // never sends init, unseal or cancel twice.
 //
+// After a 429 with the reason [kms.ReasonBusy], the client tries the next address at once. It asks the busy node again
+// only after its Retry-After, and only if that is shorter than [Config.Timeout] and ends before the deadline. If no
+// node serves the call, it returns the 429, unless a write may have been applied. Other 429s are returned at once.
+//
 // If a read or a cryptographic operation has no response after 300 ms, or sooner under a short deadline, the client
 // also sends it to the next node and uses the first result. If all nodes are slow, about one call in ten does so. A
 // write moves on early only while it has no connection, or if its node also ignores a health check. Later calls avoid a
