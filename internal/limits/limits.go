@@ -44,7 +44,10 @@ func configured(name, setting, items, code, remedy string) *Limit {
 
 // Errorf returns the error for a request that the limit refuses. A test rejects other uses of kms.CodeLimitExceeded,
 // except for the bounds on a single request, so that no limit can be enforced without a row.
-func (*Limit) Errorf(format string, args ...any) *kms.Error {
+func (l *Limit) Errorf(format string, args ...any) *kms.Error {
+	if l == SecretBytes {
+		format += " To find the largest secrets, run 'lockstep secret list --sizes'."
+	}
 	return kms.Errorf(kms.CodeLimitExceeded, format, args...)
 }
 

@@ -57,7 +57,7 @@ var (
 		"remove unused secrets with 'lockstep secret destroy-all'")
 	SecretValues = configured("account_secret_versions", maxKeys, "versions of secrets", Problem, destroy)
 	SecretBytes  = configured("secret_bytes", "max_secret_bytes_per_account", "bytes of secrets", AccountFull,
-		destroy)
+		destroy+"; 'lockstep secret list --sizes' shows the largest secrets")
 	SecretVersions = fixed("secret_versions", retention.MaxVersions, "versions", "secret", Problem,
 		destroy+", or run 'lockstep secret update --max-versions 100' to destroy the oldest versions "+
 			"automatically on each write")

@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -20,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/allowcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -156,7 +159,16 @@ An existing file keeps its owner and group, but is no longer world-readable.`,
 func (a commands) list() *cobra.Command {
 	r := &kms.ListSecretsRequest{}
 	cmd := &cobra.Command{Use: "list [PREFIX]", Short: "List the names of secrets", Args: cli.AtMost("PREFIX"),
-		Example: "  lockstep secret list mariadb/\n  lockstep secret list --key alias/kv/mariadb"}
+		Long: `Lists the names of secrets in one region.
+
+--sizes shows the storage that each secret uses with all its versions, largest
+first. Deleted versions count until they are destroyed. Secrets in other regions
+and KMIP objects also count toward the account's storage limit.`,
+		Example: `  lockstep secret list mariadb/
+  lockstep secret list --key alias/kv/mariadb
+  lockstep secret list --sizes | head`}
+	cmd.Flags().BoolVar(&r.Sizes, "sizes", false, "show each secret's size in KiB, largest first")
+	sizes := map[string]int{} // of all pages
 	cli.KeyVar(cmd, &r.KeyID, "key", "list only secrets that have a version encrypted under this key")
 	fill := func(args []string) error {
 		if len(args) > 0 {
@@ -168,6 +180,11 @@ func (a commands) list() *cobra.Command {
 		*kms.ListSecretsAnswer, error) {
 		answer, err := c.ListSecrets(ctx, r, o...)
 		switch {
+		case err == nil:
+			maps.Copy(sizes, answer.SizesKiB)
+			answer.SizesKiB = sizes
+		case phrase.IsOlderNode(err, "sizes"):
+			err = fmt.Errorf("%w: --sizes requires nodes that run release 7 or later", err)
 		case kms.CodeOf(err) != kms.CodeAccessDenied:
 		case r.Prefix == "" || strings.HasSuffix(r.Prefix, "/"):
 			err = fmt.Errorf("%w. To see the folders that you can use, run 'lockstep access show'", err)
@@ -177,15 +194,29 @@ func (a commands) list() *cobra.Command {
 		}
 		return answer, err
 	}
-	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListSecrets, list), r,
+	cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListSecrets, list), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, fill,
 		func(all *kms.ListSecretsAnswer) (*[]string, *string) { return &all.Names, &all.NextMarker },
 		func(w io.Writer, names []string) {
+			if r.Sizes {
+				printSizes(w, names, sizes)
+				return
+			}
 			cli.Row(w, "NAME")
 			for _, name := range names {
 				cli.Row(w, name)
 			}
 		})
+	cmd.MarkFlagsMutuallyExclusive("sizes", "limit") // A page has the first names, not the largest secrets.
+	return cmd
+}
+
+func printSizes(w io.Writer, names []string, sizes map[string]int) {
+	slices.SortStableFunc(names, func(a, b string) int { return sizes[b] - sizes[a] })
+	cli.Row(w, "KIB", "NAME")
+	for _, name := range names {
+		cli.Row(w, sizes[name], name)
+	}
 }
 
 func (a commands) describe() *cobra.Command {
