@@ -33,6 +33,10 @@ const renewKMIPClient = "find the certificate with 'lockstep kmip client list', 
 var Advice = map[string]string{
 	connectionsFull: "check that clients reuse their connections; the node's log names an address. For more " +
 		"connections, raise the node's open-file and memory limits, and limits.max_connections if it is set",
+	throttled: "find the caller with 'lockstep audit search --error throttled --since 10m'. If the principal is " +
+		"Unknown, the node was too busy to authenticate it, so look at other calls from that address: 'lockstep " +
+		"audit search --source ADDRESS'. For callers that are throttled because of wrong credentials: 'lockstep " +
+		"audit search --error unauthenticated --since 10m'",
 	OpenTrust: "restrict it with 'lockstep role trust {} FILE', then run 'lockstep role revoke-sessions {}'",
 
 	diskNotice: "add disk space, or limit the audit log with audit.retain_size or audit.retain",
@@ -82,7 +86,8 @@ var Advice = map[string]string{
 
 	"memory": "raise the memory limit of every node: MemoryMax=, --memory or GOMEMLIMIT",
 	"account_full": "raise that setting on every node (above the minimum in the node's log, if it gives one), " +
-		"or ask the account's owner to make room",
+		"or ask the account's owner to make room. If secrets fill the account, its owner can find the largest with " +
+		"'lockstep secret list --sizes'",
 
 	"region_missing": "add the regions that the node's log names to its regions setting, then restart and unseal it. " +
 		"Use the same list on every node",

@@ -21,10 +21,13 @@ type callCounts struct {
 	Refused float64             `cbor:"2,keyasint"`
 	Failed  float64             `cbor:"3,keyasint"`
 	Took    map[float64]float64 `cbor:"4,keyasint"` // latency buckets, in the form that Sample.Buckets returns
+
+	Throttled float64 `cbor:"5,keyasint"` // part of Refused; 0 before release 7
 }
 
 func (c *callCounts) add(more *callCounts) {
 	c.All, c.Refused, c.Failed = c.All+more.All, c.Refused+more.Refused, c.Failed+more.Failed
+	c.Throttled += more.Throttled
 	if c.Took == nil {
 		c.Took = map[float64]float64{}
 	}
@@ -61,7 +64,7 @@ func (w *Watch) takeSample(at time.Time) *Sample {
 		w.minutes[minute] = &callCounts{}
 	}
 	w.minutes[minute].add(&callCounts{now.All - before.All, now.Refused - before.Refused, now.Failed - before.Failed,
-		BucketIncrease(before.Took, now.Took)})
+		BucketIncrease(before.Took, now.Took), now.Throttled - before.Throttled})
 	maps.DeleteFunc(w.minutes, func(m int64, _ *callCounts) bool { return m <= minute-keptMinutes || m > minute+1 })
 	return s
 }
@@ -79,6 +82,9 @@ func callsOf(s *Sample) callCounts {
 		case "ok":
 		case "internal", "unavailable", "outcome_unknown":
 			c.Failed += Number(m)
+		case "throttled":
+			c.Throttled += Number(m)
+			fallthrough
 		default:
 			c.Refused += Number(m)
 		}

@@ -32,7 +32,7 @@ func IsReminder(f kms.Finding) bool {
 		return true
 	}
 	return f.Check == OpenTrust || f.Check == UnapprovedRetention || f.Check == connectionsFull ||
-		wire.WarningCode(f.Check).IsReminder()
+		f.Check == throttled || wire.WarningCode(f.Check).IsReminder()
 }
 
 // warningsOf returns the warnings of a node of any release.

@@ -104,6 +104,11 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 	}
 	r.Judge(now)
 	r.judgePeers(members) // This node gets no report from a member that it cannot reach.
+	for _, m := range members {
+		if own := byName[m.Name]; own != nil {
+			r.judgeThrottling(m.Name, own.Minutes, now)
+		}
+	}
 	if w.Limits != nil {
 		a.Limits = w.Limits()
 		r.JudgeLimits(a.Limits)

@@ -34,6 +34,7 @@ var checks = []struct {
 	{name: "saved states of unmerged nodes", run: judgeReplaced, optional: true},
 	{name: "usage of each limit", run: judgeLimits, optional: true},
 	{name: "client connections", run: judgeConnections, optional: true},
+	{name: "throttled requests", run: judgeThrottling, optional: true},
 	{name: "pending approvals", run: judgeApprovals, optional: true},
 	{name: "mounts that destroy without approval", run: judgeRetention, optional: true},
 	{name: "trust policies", run: plain(judgeTrust), optional: true, ownAccount: true},
@@ -121,6 +122,14 @@ func judgeCollected(ctx context.Context, d *doctor) error {
 	s, err := d.clusterStatus(ctx)
 	if err == nil {
 		d.report.JudgeCollected(s)
+	}
+	return err
+}
+
+func judgeThrottling(ctx context.Context, d *doctor) error {
+	s, err := d.clusterStatus(ctx)
+	if err == nil {
+		d.report.CollectThrottling(s)
 	}
 	return err
 }
