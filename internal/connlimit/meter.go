@@ -40,6 +40,7 @@ type meteredConn struct {
 	pool     *Pool
 	received atomic.Int64 // bytes since the last response
 	largest  atomic.Int64 // size of the largest request that has ended, up to largeRequest
+	settled  atomic.Bool  // see the function settled
 }
 
 // Read implements net.Conn.

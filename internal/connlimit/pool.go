@@ -173,7 +173,17 @@ func (p *Pool) update(conn net.Conn, change func(*entry)) {
 	defer p.mu.Unlock()
 	if e := p.open[socket(conn)]; e != nil {
 		change(e)
+		if c, ok := e.conn.(*meteredConn); ok {
+			c.settled.Store(e.authenticated && e.state == busy)
+		}
 	}
+}
+
+// settled reports whether a connection is known to be authenticated and busy. Its request then has nothing to note
+// until it ends, and need not take the lock that all connections share.
+func settled(conn net.Conn) bool {
+	c, ok := socket(conn).(*meteredConn)
+	return ok && c.settled.Load()
 }
 
 func (p *Pool) set(conn net.Conn, ifAuthenticated, otherwise state) {
@@ -193,7 +203,11 @@ func (p *Pool) Remove(conn net.Conn) { p.update(conn, p.remove) }
 func (p *Pool) Receiving(conn net.Conn) { p.set(conn, busy, arriving) }
 
 // Serving notes that a request has arrived completely.
-func (p *Pool) Serving(conn net.Conn) { p.set(conn, busy, busy) }
+func (p *Pool) Serving(conn net.Conn) {
+	if !settled(conn) {
+		p.set(conn, busy, busy)
+	}
+}
 
 // Idle notes that the response has been sent.
 func (p *Pool) Idle(conn net.Conn) {
@@ -203,7 +217,9 @@ func (p *Pool) Idle(conn net.Conn) {
 
 // Authenticated notes that the current request has valid credentials.
 func (p *Pool) Authenticated(conn net.Conn) {
-	p.update(conn, func(e *entry) { e.authenticated = true })
+	if !settled(conn) {
+		p.update(conn, func(e *entry) { e.authenticated = true })
+	}
 }
 
 // Pin exempts a connection from eviction for as long as valid returns true. Any goroutine may call valid. At most half

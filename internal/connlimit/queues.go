@@ -29,8 +29,9 @@ type entry struct {
 	removed       chan struct{} // closed when the entry leaves the Pool
 
 	state          state
-	since          time.Time     // of the state
-	place, arrival *list.Element // in its queue, and in Pool.arrivals
+	source         *[states]queue // the queues of its address, unless it is unlisted
+	since          time.Time      // of the state
+	place, arrival *list.Element  // in its queue, and in Pool.arrivals
 }
 
 func oldest(l *list.List) *entry { return l.Front().Value.(*entry) }
@@ -87,19 +88,17 @@ func (q *queues) heldBy(from netip.Prefix) (n int) {
 }
 
 func (q *queues) move(e *entry, to state) {
-	source := q.bySource[e.from]
-	if source == nil {
-		source = new([states]queue)
-		q.bySource[e.from] = source
-	}
 	if e.state != unlisted {
-		q.longest[e.state].remove(&source[e.state], e)
+		q.longest[e.state].remove(&e.source[e.state], e)
 		q.total[e.state]--
+	} else if e.source = q.bySource[e.from]; e.source == nil {
+		e.source = new([states]queue)
+		q.bySource[e.from] = e.source
 	}
 	e.state = to
 	e.since = time.Now()
 	if to != unlisted {
-		q.longest[to].add(&source[to], e)
+		q.longest[to].add(&e.source[to], e)
 		q.total[to]++
 	} else if q.heldBy(e.from) == 0 {
 		delete(q.bySource, e.from)
