@@ -28,8 +28,9 @@ type vault struct {
 // secretWrites returns a target for each vault, which writes value to the secrets in a folder.
 func (s *servers) secretWrites(folder, value string) (targets []*target) {
 	for _, v := range s.vaults {
-		targets = append(targets, &target{name: v.name + ", KV write", url: v.URL + "/v1/kv/data/" + folder + "/" + blank,
-			body: `{"data":` + value + `}`, header: "X-Vault-Token: " + v.Token, status: http.StatusOK, pids: v.pids})
+		url := v.URL + "/v1/kv/data/" + folder + "/" + blank
+		targets = append(targets, &target{name: v.name + ", KV write", url: url, body: `{"data":` + value + `}`,
+			header: "X-Vault-Token: " + v.Token, status: http.StatusOK, pids: v.pids})
 	}
 	return targets
 }

@@ -102,8 +102,9 @@ func (b *bench) newStreet(ctx context.Context, label string, f *fleet, allowSign
 		return post(host, "/v1/transit/encrypt/"+f.name(quiet), f.tokens[quiet], body)
 	}
 	item := `{"plaintext":"` + encodedValue + `"}`
+	batch := `{"batch_input":[` + item + "," + item + `]}`
 	return &street{label: label, host: host, noisy: sign(noisy),
-		quiet: [...]lab.Request{encrypt(item), sign(quiet), encrypt(`{"batch_input":[` + item + "," + item + `]}`)}}, nil
+		quiet: [...]lab.Request{encrypt(item), sign(quiet), encrypt(batch)}}, nil
 }
 
 func (b *bench) measureStreets(ctx context.Context, streets []*street) error {
