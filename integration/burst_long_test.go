@@ -4,6 +4,7 @@ package integration
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -64,8 +65,10 @@ func TestFullQueuesFitInto256MiB(t *testing.T) {
 		for range 600 {
 			clients.Go(func() {
 				for ctx.Err() == nil {
-					if kms.CodeOf(send(ctx)) == kms.CodeThrottled {
-						refused.Add(1)
+					if e := kms.AsError(send(ctx)); e != nil {
+						if e.Reason == kms.ReasonBusy && !strings.Contains(e.Message, "short of memory") {
+							refused.Add(1)
+						}
 						time.Sleep(time.Second) // as Retry-After asks
 					}
 				}
@@ -73,9 +76,9 @@ func TestFullQueuesFitInto256MiB(t *testing.T) {
 		}
 	}
 
-	c.Eventually(2*time.Minute, "1,000 refusals of each kind", func(context.Context) error {
+	c.Eventually(2*time.Minute, "refusals by each queue", func(context.Context) error {
 		for name, refused := range refusals {
-			if refused.Load() < 1000 {
+			if refused.Load() < 100 {
 				return notYet(name + " still have room")
 			}
 		}

@@ -2,6 +2,7 @@ package service_test
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,6 +33,34 @@ func TestManyRSAKeysAreCreatedAtOnce(t *testing.T) {
 	for i := range cap(errs) {
 		servicetest.Want(t, fmt.Sprint("key ", i), <-errs, "")
 	}
+}
+
+// Batches alternate between a core and the key store. Writes meanwhile must neither fail them nor leak a turn.
+func TestBatchesOutlastWritesInAQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+		key := alice.NewKey(t, servicetest.KeyIn(alice.NewStore(t, "hsm"), "k")).KeyID
+		w.Proxy.SetFault(func(*keystoretest.Exchange) { time.Sleep(130 * time.Millisecond) })
+		batch := &kms.EncryptBatchRequest{KeyID: key,
+			Items: slices.Repeat([]kms.EncryptItem{{Plaintext: []byte("a")}}, 6)}
+		failed := func(r kms.BatchResult) bool { return r.Error != nil }
+
+		errs := crowd(130, func() error {
+			a, err := alice(kms.OpEncrypt, batch)
+			if err == nil && slices.ContainsFunc(a.(*kms.BatchAnswer).Results, failed) {
+				return fmt.Errorf("an item failed: %+v", a)
+			}
+			return err
+		})
+		for len(errs) < cap(errs) {
+			w.CreateKey(w.Bob)
+			time.Sleep(50 * time.Millisecond)
+		}
+
+		for range cap(errs) {
+			servicetest.Want(t, "a batch", <-errs, "")
+		}
+	})
 }
 
 // noRoom is a door whose waiting room is full.

@@ -20,15 +20,20 @@ type waitingRoom struct {
 	byShare map[string]holding // holds no zero values
 }
 
-type holding struct{ places, bytes int64 }
+type holding struct {
+	places, bytes int64
+	unreserved    int64 // the bytes of requests that found no spare memory
+}
 
-func (h holding) plus(o holding) holding { return holding{h.places + o.places, h.bytes + o.bytes} }
+func (h holding) plus(o holding) holding {
+	return holding{h.places + o.places, h.bytes + o.bytes, h.unreserved + o.unreserved}
+}
 
 // place is a request's Slot in the waiting room.
 type place struct {
 	room   *waitingRoom
 	shares []string
-	bytes  int64
+	holding
 }
 
 // MoveToWaitingRoom exchanges the request's slot for a place in the waiting room, and reports whether it may go on
@@ -38,29 +43,34 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	if a.limiter != a.door.Serving { // It has a place already, or a slot that no other work needs.
+	if a.limiter == nil {
 		return true
+	}
+	if a.limiter != a.door.Serving { // It needs its slot afterwards, as with wait=all, so it leaves half to others.
+		return 2*(a.limiter.InUse()-1) < a.limiter.Limit()
 	}
 
 	var held holding
 	for _, share := range shares {
 		held = held.plus(w.byShare[share])
 	}
-	if held.places >= 2*(int64(w.places)-w.total.places) {
+	if held.places/2 >= int64(w.places)-w.total.places {
 		return false
 	}
-	if m.spare != nil && held.bytes/2 >= max(m.spare()-m.reserved.Load(), minWaitingMemory-w.total.bytes) {
+	if m.spare != nil && held.bytes/2 >= max(m.spare()-m.reserved.Load(), minWaitingMemory-w.total.unreserved) {
 		return false
 	}
 
-	p := &place{room: w, shares: shares, bytes: int64(memoryPerRequest + memoryPerByte*a.size())}
-	w.add(shares, holding{1, p.bytes})
+	p := &place{room: w, shares: shares, holding: holding{places: 1, bytes: a.memory.bytes}}
+	if a.memory.lane != nil && a.size()+a.memory.stored <= maxUsualRequest {
+		release(&a.memory.lane)
+		p.unreserved = int64(memoryPerRequest + memoryPerByte*a.size())
+		p.bytes += p.unreserved
+	}
+
+	w.add(shares, p.holding)
 	release(&a.slot)
 	a.slot, a.limiter = p, nil
-	if a.size()+a.memory.stored <= maxUsualRequest {
-		release(&a.memory.lane)
-	}
-
 	return true
 }
 
@@ -80,5 +90,5 @@ func (p *place) Release() {
 	p.room.mu.Lock()
 	defer p.room.mu.Unlock()
 
-	p.room.add(p.shares, holding{-1, -p.bytes})
+	p.room.add(p.shares, holding{-p.places, -p.bytes, -p.unreserved})
 }

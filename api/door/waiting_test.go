@@ -65,6 +65,19 @@ func TestNoShareFillsTheWaitingRoom(t *testing.T) {
 	}
 }
 
+func TestWaitingLeavesHalfOfOtherSlotsFree(t *testing.T) {
+	d, own := New(Config{}), NewLimiter(8)
+	for n := 1; n <= 5; n++ {
+		in, _ := admit(d, httptest.NewRequest("GET", "/", nil))
+		if err := in.MoveTo(own); err != nil {
+			t.Fatal(err)
+		}
+		if got := in.MoveToWaitingRoom("account"); got != (n <= 4) {
+			t.Errorf("request %d may wait: %t", n, got)
+		}
+	}
+}
+
 // The slots for wait=all, for example, serve a burst as the ordinary ones do.
 func TestEveryLimiterQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

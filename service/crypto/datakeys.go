@@ -122,10 +122,9 @@ func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (an
 
 // generatePair generates a key pair. Only a few generations run at once, because an RSA key takes seconds of CPU time.
 func generatePair(r *gate.Request, spec kms.KeySpec) (material.Pair, error) {
-	leave, err := r.WaitForKeygenSlot(spec)
-	if err != nil {
+	if err := r.AwaitKeygen(spec); err != nil {
 		return material.Pair{}, err
 	}
-	defer leave()
+	defer r.EndTurn()
 	return material.GeneratePair(spec)
 }

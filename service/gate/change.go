@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/fairqueue"
 )
 
 // Change holds the writes that an operation has decided on, and the response to return once they are applied. The
@@ -124,10 +125,10 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 	}
 	r.changing = true
 	until := time.Now().Add(conflictRetryTimeout)
-	var leave func() // leaves the record's queue; nil if the request has not joined one
+	var turn *fairqueue.Turn // in the record's queue. Unlike Request.turn, it outlasts each decision.
 	defer func() {
-		if leave != nil {
-			leave()
+		if turn != nil {
+			turn.Leave()
 		}
 	}()
 	for conflicted := false; ctx.Err() == nil && time.Now().Before(until); {
@@ -135,6 +136,9 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 		answer, err := r.decide(ctx, func(r *Request) (any, error) { return r.plan(&txn) })
 		if err != nil {
 			return nil, r.fileRequest(ctx, err)
+		}
+		if !conflicted {
+			until = time.Now().Add(conflictRetryTimeout) // Waiting for an RSA key may have used up the time.
 		}
 		if len(txn.Writes) > 0 && r.gate.Handlers[r.Op].irreplaceable {
 			err := r.CheckSecondSite(ctx)
@@ -148,14 +152,17 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 			if err := r.confirmChange(ctx); err != nil {
 				return nil, err
 			}
-			until = time.Now().Add(conflictRetryTimeout) // Generating an RSA key may have used up the time.
+			until = time.Now().Add(conflictRetryTimeout) // An election may have used up the time.
 			continue
 		}
-		if leave == nil && len(txn.Writes) > 0 {
+		if turn == nil && len(txn.Writes) > 0 {
 			record := string(rune(txn.Writes[0].Kind)) + string(txn.Writes[0].ID)
 			if conflicted || r.gate.records.Turns.Busy(record) {
 				left := time.Until(until)
-				if leave, err = r.Enqueue(r.gate.records, record); err != nil {
+				if turn, err = r.awaitTurn(r.gate.records, record); err != nil {
+					return nil, err
+				}
+				if err := r.pin.Sealing(); err != nil {
 					return nil, err
 				}
 				until = time.Now().Add(left)

@@ -17,11 +17,11 @@ func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	if r.generatedMaterial != nil {
 		return r.generatedMaterial, nil
 	}
-	leave, err := r.WaitForKeygenSlot(spec)
+	err := r.AwaitKeygen(spec)
 	if err != nil {
 		return nil, err
 	}
-	defer leave()
+	defer r.EndTurn()
 	r.generatedMaterial, err = material.Generate(spec)
 	return r.generatedMaterial, err
 }
@@ -32,12 +32,11 @@ func (r *Request) WipeGenerated() { r.generatedMaterial.Wipe() }
 
 func keygenCores() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
-// WaitForKeygenSlot waits for a turn to generate a key, if generating a key of this spec is slow (RSA). The caller must
-// call leave afterwards.
-func (r *Request) WaitForKeygenSlot(spec kms.KeySpec) (leave func(), err error) {
+// AwaitKeygen waits for a turn to generate a key, if generating a key of this spec is slow (RSA); see Enqueue.
+func (r *Request) AwaitKeygen(spec kms.KeySpec) error {
 	perCore, slow := queuedKeygens[spec]
 	if !slow {
-		return func() {}, nil
+		return nil
 	}
 
 	q := r.gate.keygen

@@ -29,17 +29,25 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 		return kms.Errorf(kms.CodeThrottled, "The request has waited %s for external key stores. Send fewer items "+
 			"at a time.", maxProxyWait).WithCause(kms.ErrKeyStore)
 	}
-	hadTurn, began := r.releaseTurn != nil, time.Now()
-	leave, err := r.Enqueue(r.gate.proxies, s.ID)
-	if err == nil {
-		err = func() error {
-			defer leave()
-			return call(r.gate.KeyStores, keystore.Call{Store: s, Principal: r.Principal.ARN, Operation: r.Op.Name,
-				RequestID: cmp.Or(r.Call.RequestID, "-")})
-		}()
+
+	hadTurn, began := r.turn.Turn != nil, time.Now()
+	err := r.hold(r.gate.proxies, s.ID)
+	if err == nil && !r.calledProxy { // Starting over later would repeat the calls, and might never end.
+		err = r.Recheck()
 	}
+	if r.viewOutdated {
+		return err
+	}
+
+	if err == nil {
+		r.calledProxy = true
+		err = call(r.gate.KeyStores, keystore.Call{Store: s, Principal: r.Principal.ARN, Operation: r.Op.Name,
+			RequestID: cmp.Or(r.Call.RequestID, "-")})
+	}
+
+	r.EndTurn()
 	r.proxyWait += time.Since(began)
-	if hadTurn && !r.viewOutdated { // TakeTurn would start the batch over whenever the state has changed, so it might never end.
+	if hadTurn { // TakeTurn would start the batch over whenever the state has changed, so it might never end.
 		return cmp.Or(r.awaitCore(), err)
 	}
 	return err

@@ -75,11 +75,10 @@ type decision struct {
 
 	workLeft      policy.Work // remaining budget for policy evaluation
 	loopWorkSpent policy.Work // budget spent on earlier items; see NextItem
-	releaseTurn   func()      // releases the CPU turn; see TakeTurn
-	viewOutdated  bool        // A newer view appeared while the request waited for its turn.
-	waited        bool        // The request has waited long since the last Recheck.
-	restarts      int         // how often Recheck has found the view outdated
-	kept          keptTurn
+	turn          heldTurn
+	viewOutdated  bool            // A newer view appeared while the request waited for its turn.
+	waited        bool            // The request has waited long since the last Recheck.
+	restarts      int             // how often Recheck has found the view outdated
 	query         auth.Query      // query of the latest decision on a key
 	facts         Facts           // facts of the latest decision
 	effect        policy.Effect   // effect of the latest decision
@@ -88,7 +87,8 @@ type decision struct {
 	item         any // message of the current item of a batch; see StartItem
 	itemsCharged int // index of the last item that was counted against the caller's quota
 
-	proxyWait time.Duration // time spent in CallProxy
+	proxyWait   time.Duration // time spent in CallProxy
+	calledProxy bool
 
 	sawContext bool // A policy or a grant has read the encryption context.
 
@@ -133,7 +133,6 @@ func Once[T any](r *Request, find func() (T, error)) (T, error) {
 // Release may be called more than once.
 func (r *Request) Release() {
 	r.EndTurn()
-	r.dropKeptTurn()
 	if r.isPinned {
 		r.isPinned = false
 		r.pin.Unpin()

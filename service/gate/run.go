@@ -203,7 +203,6 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 		return nil, r.malformed
 	}
 	defer r.EndTurn()
-	defer r.dropKeptTurn()
 	answer, err := verdict(r)
 	if !r.viewOutdated {
 		return answer, err

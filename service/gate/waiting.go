@@ -29,49 +29,51 @@ type Queue struct {
 	Expired   error         // if set, for a request that has waited in vain
 }
 
-// keptTurn is a turn that a request keeps while its handler starts over, so that it does not wait again.
-type keptTurn struct {
+// heldTurn is the turn that a request has. It has at most one, so it never holds one while it waits for another.
+type heldTurn struct {
 	*fairqueue.Turn
 	set  *fairqueue.Set
 	name string
 }
 
-// Enqueue waits for the caller's turn in the queue of that name, and then calls Recheck. Unless it fails, the handler
-// must call leave when the work is done.
-func (r *Request) Enqueue(q Queue, name string) (leave func(), err error) {
-	if r.viewOutdated { // A batch goes on after an item's error.
-		return nil, errViewOutdated()
-	}
-	if k := r.kept; k.set == q.Turns && k.name == name {
-		r.kept = keptTurn{}
-		return k.Leave, nil
+// Enqueue waits for the caller's turn in the queue of that name, and then calls Recheck. The request keeps the turn
+// until it calls EndTurn, needs another or is decided. So a handler that starts over does not wait again.
+func (r *Request) Enqueue(q Queue, name string) error {
+	if err := r.hold(q, name); err != nil {
+		return err
 	}
 
-	r.dropKeptTurn()
-	r.EndTurn()
-	turn, err := r.awaitTurn(q, name)
-	if err != nil {
-		return nil, err
-	}
-
-	if err := r.Recheck(); err != nil {
-		r.kept = keptTurn{turn, q.Turns, name}
-		return nil, err
-	}
-
-	return turn.Leave, nil
+	return r.Recheck()
 }
 
-func (r *Request) dropKeptTurn() {
-	if r.kept.Turn != nil {
-		r.kept.Leave()
-		r.kept = keptTurn{}
+func (r *Request) hold(q Queue, name string) error {
+	if r.viewOutdated { // A batch goes on after an item's error.
+		return errViewOutdated()
+	}
+	if r.turn.set == q.Turns && r.turn.name == name {
+		return nil
+	}
+
+	r.EndTurn()
+	turn, err := r.awaitTurn(q, name)
+	if err == nil {
+		r.turn = heldTurn{turn, q.Turns, name}
+	}
+
+	return err
+}
+
+// EndTurn gives up the turn, if the request has one.
+func (r *Request) EndTurn() {
+	if r.turn.Turn != nil {
+		r.turn.Leave()
+		r.turn = heldTurn{}
 	}
 }
 
 // awaitTurn returns a turn that has started.
 func (r *Request) awaitTurn(q Queue, name string) (*fairqueue.Turn, error) {
-	account, caller := r.Scope.Account, cmp.Or(r.identity(), r.Call.Source)
+	account, caller := cmp.Or(r.Scope.Account, "anonymous/"+name), cmp.Or(r.identity(), r.Call.Source)
 	turn := q.Turns.Join(name, caller, q.PerCaller)
 	if turn == nil {
 		return nil, q.Full

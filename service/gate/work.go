@@ -18,7 +18,7 @@ const maxQuickWork = policy.MaxWork / 20
 // evaluate evaluates the policies. If the evaluation exceeds maxQuickWork, it waits for the caller's CPU turn and
 // starts over with the full budget.
 func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
-	if all := r.workLeft; r.releaseTurn == nil && all > maxQuickWork {
+	if all := r.workLeft; r.turn.Turn == nil && all > maxQuickWork {
 		r.workLeft = maxQuickWork
 		if d := auth.Decide(q); r.workLeft >= 0 {
 			r.workLeft += all - maxQuickWork
@@ -100,7 +100,7 @@ func (r *Request) renewTurn() error {
 // TakeTurn waits for the caller's turn on a CPU core. Call it before work that takes much longer than an encryption.
 // The request keeps the turn until its handler returns, so the handler must not block on anything else after this call.
 func (r *Request) TakeTurn() error {
-	if r.releaseTurn != nil {
+	if r.turn.Turn != nil { // A handler that has started over must not lose its turn in another queue.
 		return nil
 	}
 	if err := r.awaitCore(); err != nil {
@@ -115,22 +115,12 @@ func (r *Request) TakeTurn() error {
 }
 
 func (r *Request) awaitCore() error {
-	turn, err := r.awaitTurn(r.gate.cores, r.Principal.Account)
-	if err != nil {
+	if err := r.hold(r.gate.cores, r.Principal.Account); err != nil {
 		return err
 	}
 
-	r.releaseTurn = turn.Leave
 	runtime.Gosched() // Other ready goroutines run first, so that the account's other requests join the queue.
 	return nil
-}
-
-// EndTurn gives up the turn, if the request has one, so that the handler may block.
-func (r *Request) EndTurn() {
-	if r.releaseTurn != nil {
-		r.releaseTurn()
-		r.releaseTurn = nil
-	}
 }
 
 func (r *Request) errContextEnded() error {

@@ -19,7 +19,7 @@ type waitingRoom struct {
 func (waitingRoom) Reserve(int) error { return nil }
 
 func (w waitingRoom) MoveToWaitingRoom(shares ...string) bool {
-	w.moved <- shares[0]
+	w.moved <- shares[len(shares)-1]
 	return !w.full
 }
 

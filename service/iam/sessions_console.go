@@ -29,11 +29,10 @@ func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 			"administrator must add the tag %s to exactly one provider. The tag's value must be one of that "+
 			"provider's client IDs.", kms.ConsoleTag)
 	}
-	leave, err := r.Enqueue(l.consoleSignIns, account)
-	if err != nil {
+	if err := r.Enqueue(l.consoleSignIns, account); err != nil {
 		return err
 	}
-	defer leave()
+	defer r.EndTurn()
 	err = ask(&tagged[0].Provider, tagged[0].Tags[kms.ConsoleTag])
 	if refusal, ok := errors.AsType[*oidc.Refusal](err); ok {
 		return errProviderRefuses(refusal)

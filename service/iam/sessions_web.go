@@ -176,10 +176,10 @@ func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms
 	rules.AnyAZP = settings.AnyAZP
 	rules.Leeway = time.Duration(settings.ClockLeeway) * time.Second
 
-	// Anyone can make a login wait for an issuer's keys, so each registered issuer has a share of its own.
+	// Anyone can make a login wait for an issuer's keys, so logins do not use the share of the account's callers.
 	var claims *oidc.Claims
 	verify := func(ctx context.Context) { claims, err = r.OIDC().Verify(ctx, rules, token) }
-	if !r.Wait(r.Ctx, verify, p.ARN(r.Partition)) {
+	if !r.Wait(r.Ctx, verify, "logins/"+account, p.ARN(r.Partition)) {
 		return nil, nil, kms.Busy("The node is verifying too many tokens; try again later.").RetryIn(time.Second)
 	}
 	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // The token is not at fault.

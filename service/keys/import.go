@@ -110,11 +110,9 @@ func getImportParameters(r *gate.Request, q *kms.GetParametersForImportRequest) 
 	if err := material.CheckSupported(k.Spec); err != nil {
 		return nil, err
 	}
-	leave, err := r.WaitForKeygenSlot(q.WrappingKeySpec)
-	if err != nil {
+	if err := r.AwaitKeygen(q.WrappingKeySpec); err != nil {
 		return nil, err
 	}
-	defer leave()
 	private, public, err := material.GenerateWrappingKey(q.WrappingKeySpec)
 	if err != nil {
 		return nil, err

@@ -80,8 +80,10 @@ func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass 
 	if err := checkPrincipals(r, parsed); err != nil {
 		return "", err
 	}
-	if !bypass && !mayPutPolicy(r, k, parsed) {
-		return "", kms.Errorf(kms.CodeMalformedPolicy, "The new key policy will not allow you to update the key policy in the future.")
+	if !bypass {
+		if err := checkLockout(r, k, parsed); err != nil {
+			return "", err
+		}
 	}
 	if string(document) == defaultPolicy(r) {
 		return "", nil
@@ -89,13 +91,13 @@ func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass 
 	return string(document), nil
 }
 
-// mayPutPolicy reports whether the caller or the account's root could call PutKeyPolicy if the key had policy d. It
+// checkLockout fails unless the caller or the account's root could call PutKeyPolicy if the key had policy d. It
 // evaluates a plain PutKeyPolicy request that has none of the current request's parameters.
-func mayPutPolicy(r *gate.Request, k *kms.Key, d *policy.Document) bool {
+func checkLockout(r *gate.Request, k *kms.Key, d *policy.Document) error {
 	root := &auth.Principal{Account: k.Scope.Account, ARN: r.RootARN(k.Scope.Account), UserID: k.Scope.Account, Type: kms.TypeRoot}
 	raw, err := kms.KeyIDBytes(k.ID)
 	if err != nil {
-		return false
+		return err
 	}
 	arn := kms.ARN(r.Partition, k.Scope, "key/"+k.ID)
 	for _, p := range []*auth.Principal{r.Principal, root} {
@@ -106,11 +108,12 @@ func mayPutPolicy(r *gate.Request, k *kms.Key, d *policy.Document) bool {
 			Op: kms.OpPutKeyPolicy, Message: &kms.PutKeyPolicyRequest{KeyID: arn},
 			Key: &catalog.Key{Key: *k, ARN: arn, Raw: raw}, Region: k.Scope.Region,
 		})
-		if err == nil {
-			return true
+		if !kms.IsRefusal(err) { // The node may also be too busy to decide.
+			return err
 		}
 	}
-	return false
+	return kms.Errorf(kms.CodeMalformedPolicy,
+		"The new key policy will not allow you to update the key policy in the future.")
 }
 
 // checkPrincipals rejects a policy that names nonexistent users or roles of the caller's account. Principals of other

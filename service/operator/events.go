@@ -196,11 +196,9 @@ func (l *lookupQueues) find(r *gate.Request, ask *eventsQuestion) (found []event
 	if r.Trail() == nil {
 		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node has no audit file to search.")
 	}
-	leave, err := r.Enqueue(l.asking, r.Scope.Account)
-	if err != nil {
+	if err := r.Enqueue(l.asking, r.Scope.Account); err != nil { // Further searches of the request use the same turn.
 		return nil, 0, err
 	}
-	defer leave()
 	return findEvents(r, ask)
 }
 
