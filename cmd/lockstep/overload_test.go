@@ -37,7 +37,7 @@ func rootOf(t *testing.T, c *testcluster.Cluster) person {
 
 func TestDoctorLeadsToTheCallerOfAFullNode(t *testing.T) {
 	t.Parallel()
-	const source = "192.0.2.7"
+	source := "192.0.2.7"
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, cfg *config.Node) {
 		cfg.TrustedProxies = []string{"127.0.0.1/32"}
 	}})
@@ -86,6 +86,7 @@ func TestDoctorLeadsToTheCallerOfAFullNode(t *testing.T) {
 	root.gets(0, commands[0], source)
 	root.gets(0, strings.Replace(commands[1], "ADDRESS", source, 1), "user/noisy")
 
+	source = "192.0.2.8" // Further refusals of the first address may be recorded up to a second later.
 	credentials = base64.StdEncoding.EncodeToString([]byte(noisy["LOCKSTEP_ACCESS_KEY_ID"] + ":wrong"))
 	send("GET /v1/caller-identity", 0).Read(make([]byte, 1))
 	root.gets(0, commands[2], source)
