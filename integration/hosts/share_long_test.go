@@ -109,7 +109,7 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 	c.await("lockstep doctor --production || true", "\n- kms1: backups go to the node's own disk", 1)
 	c.await("lockstep doctor || true", "own disk", 0)
 
-	kms1.sh(mountShare)
+	kms1.sh("mv " + sharePath + "/lockstep " + sharePath + "/local; " + mountShare)
 	const reinstall = "ssh kms1.example.com\nsudo sh kms1/install.sh"
 	c.wantText(c.follow(reinstall, ""), "Warning", false)
 	c.await("lockstep doctor --production || true", "own disk", 0)

@@ -23,7 +23,8 @@ fi
 if ! runuser -u lockstep -- test -w "$1"; then
   echo "Warning: backups will fail unless the user lockstep can write to $1."
 elif stat -L -c %d "$2" / | grep -qx "$(stat -L -c %d "$1")"; then
-  echo "Warning: $1 is on this node's own disk. Mount the backup share, and run this script again."
+  echo "Warning: $1 is on this node's own disk. Rename it, or it will receive the backups whenever the share is" \
+    "missing. Then mount the backup share, and run this script again."
 fi
 END
     ;;
