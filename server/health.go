@@ -18,6 +18,7 @@ import (
 func (n *node) Health() sys.Health {
 	h := n.health(n.cluster.Status())
 	h.Members, h.Voters, h.Votes = n.cluster.Census()
+	h.ListsNoPeers = h.Members > 1 && len(n.cfg.Peers) <= 1 && !n.cfg.Replica
 	return h
 }
 

@@ -46,6 +46,8 @@ var Advice = map[string]string{
 	"unreachable": "start the node, or read its log. If its machine is lost, start a replacement with the same name " +
 		"and an empty data directory. Then run 'lockstep operator unseal --cluster'. To continue without the node: " +
 		"'lockstep operator remove NAME'",
+	noPeers: "add the other nodes to peers, in this node's config.yaml and in its setup directory. This reminder " +
+		"ends at the node's next restart",
 	"wrong_host": "if this is the node's new address, run 'lockstep cert renew FILE --ca DIR --host {}' on its API " +
 		"certificate (api.pem), and install the file. Update api_addr, peers and any listen address in each " +
 		"node's configuration, and restart the nodes whose configuration changed",

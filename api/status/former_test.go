@@ -65,7 +65,31 @@ func TestAddressOfARemovedNode(t *testing.T) {
 	wantNextStep(t, "running", causesOf(two, ledByB, ledByB, removed), update, "unseal")
 	wantNextStep(t, "most are gone", causesOf(two, ledByB, ledByB, "x", "x", "x"), update, "recovery")
 	wantNextStep(t, "a member", causesOf(voters("a", "b", "c"), ledByB, ledByB, "refused"), "remove c", SetProfile)
+	one := ledByB
+	one.Members = 2
+	wantNextStep(t, "no credentials", causesOf(nil, one, one, "refused"), update, "operator remove")
+	wantNextStep(t, "no credentials, a member", causesOf(nil, one, "refused"), "operator remove", SetProfile)
 	wantNextStep(t, "a member is silent", causesOf(two, ledByB, "refused", removed), "message", SetProfile)
+}
+
+func TestFirstNodeOfAGrownCluster(t *testing.T) {
+	first := ledByB
+	first.ListsNoPeers = true
+
+	got := causesOf(nil, first, ledByB, ledByB)
+	wantNextStep(t, "grown", got, "add the other nodes to peers", "b lists")
+	if len(got) != 1 || !IsReminder(got[0]) {
+		t.Errorf("got %v, want one reminder", got)
+	}
+}
+
+func TestQuarantinedNodeWithoutDataDirectory(t *testing.T) {
+	behind := wire.HealthAnswer{Initialized: true, Reason: "quarantined",
+		Warnings: &[]wire.NodeWarning{{Code: wire.WarningDataDirMissing, Text: "its directory is gone"}}}
+
+	if got := causesOf(nil, behind, ledByB, ledByB); !strings.Contains(fmt.Sprint(got), "a: its directory is gone") {
+		t.Errorf("got %v, want the missing directory", got)
+	}
 }
 
 func TestAdviceForAProxy(t *testing.T) {

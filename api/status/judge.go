@@ -46,6 +46,7 @@ func (r *Report) Judge(now time.Time) {
 			continue
 		}
 		r.judgeUnknownWarnings(h)
+		r.judgeDataDir(h)
 		if IsQuarantined(h) { // Whatever else it reports is about a state that the cluster has left.
 			if !r.isLeftBehind(h.Name) {
 				r.Warn(h.Reason, "%s: %s", h.Name, cmp.Or(h.Warning, h.Reason))
@@ -76,6 +77,10 @@ func (r *Report) Judge(now time.Time) {
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}
 		r.judgeWarnings(h)
+		if h.ListsNoPeers {
+			r.Warn(noPeers, "%s lists no other node in its peers setting, so a replacement would start an empty cluster",
+				h.Name)
+		}
 		if h.AppliedIndex+maxLagEntries < newest && !h.CutOff {
 			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)
 		}
@@ -106,6 +111,7 @@ func (r *Report) Judge(now time.Time) {
 		r.Warn("no_quorum", "no node accepts %s", "writes")
 	}
 	r.judgeLeaderless()
+	r.adviseFormerMembers(r.membersIfAllRespond())
 	// The operators of one site often cannot reach the other, whose nodes the leader vouches for.
 	if r.Members > len(r.Nodes) && len(r.sites()) < 2 {
 		r.Warn("addresses", "the cluster has %d members, but only %s %s queried", r.Members,

@@ -160,6 +160,27 @@ func (r *Report) nameUnreachable(m kms.Member) {
 	}
 }
 
+// membersIfAllRespond returns the members' names without asking for credentials, or nil if some may be missing.
+func (r *Report) membersIfAllRespond() (members []kms.Member) {
+	count := 0
+	for _, n := range r.Nodes {
+		h := n.Health
+		if h == nil || !h.Initialized || n.LeftBehind || IsQuarantined(h) || hasWarning(h, wire.WarningMembership) {
+			continue
+		}
+
+		count = max(count, h.Members)
+		if !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == h.Name }) {
+			members = append(members, kms.Member{Name: h.Name})
+		}
+	}
+
+	if len(members) != count {
+		return nil
+	}
+	return members
+}
+
 // adviseFormerMembers corrects the advice for addresses that belong to no member, as after a removal. Nodes that a
 // failover left behind are no members either, but must be kept.
 func (r *Report) adviseFormerMembers(members []kms.Member) {

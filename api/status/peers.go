@@ -80,10 +80,13 @@ func sitesAreApart(a, b *wire.HealthAnswer) bool {
 	return a.Site != b.Site && (isCutOff(a) || isCutOff(b))
 }
 
-// peersGap names the nodes of earlier releases, which do not try their connections.
+// noPeers is the check of the reminder for the first node of a cluster that has grown.
+const noPeers = "no_peers"
+
+// peersGap names the nodes of earlier releases, which check neither their connections nor their data directory.
 func (n *Reported) peersGap() (subject, reason string) {
 	if h := n.Health; h == nil || h.UnreachablePeers != nil || h.Members < 2 {
 		return "", ""
 	}
-	return "new connections to other nodes", "this check requires release 7 or later"
+	return "new connections to other nodes, and the data directory", "these checks require release 7 or later"
 }

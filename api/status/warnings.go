@@ -32,7 +32,7 @@ func IsReminder(f kms.Finding) bool {
 		return true
 	}
 	return f.Check == OpenTrust || f.Check == UnapprovedRetention || f.Check == connectionsFull ||
-		f.Check == throttled || wire.WarningCode(f.Check).IsReminder()
+		f.Check == throttled || f.Check == noPeers || wire.WarningCode(f.Check).IsReminder()
 }
 
 // warningsOf returns the warnings of a node of any release.
@@ -45,6 +45,15 @@ func warningsOf(h *wire.HealthAnswer) []wire.NodeWarning {
 
 // LacksDataDir reports whether a restart would lose a node's data.
 func LacksDataDir(h *wire.HealthAnswer) bool { return hasWarning(h, wire.WarningDataDirMissing) }
+
+// judgeDataDir also applies to a node that was left behind, because it may have the only copy of some keys.
+func (r *Report) judgeDataDir(h *wire.HealthAnswer) {
+	for _, w := range warningsOf(h) {
+		if w.Code == wire.WarningDataDirMissing {
+			r.Warn(dataDirMissing, "%s: %s", h.Name, w.Text)
+		}
+	}
+}
 
 func hasWarning(h *wire.HealthAnswer, code wire.WarningCode) bool {
 	return slices.ContainsFunc(warningsOf(h), func(w wire.NodeWarning) bool { return w.Code == code })
@@ -72,8 +81,7 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 		case w.Code == wire.WarningCutOff && isCutOff(h): // judgeCutOff reports it.
 		case w.Code == wire.WarningMemoryLow, w.Code == wire.WarningAccountFull: // judgeStorage reports them.
 		case w.Code == wire.WarningKMIPClientExpiry: // judgeKMIP reports it.
-		case w.Code == wire.WarningDataDirMissing:
-			r.Warn(dataDirMissing, "%s: %s", h.Name, w.Text)
+		case w.Code == wire.WarningDataDirMissing: // judgeDataDir reports it.
 		case w.Code == wire.WarningLeftBehind:
 			if len(r.sites()) == 0 && !slices.Contains(r.Warnings, w.Text) { // Otherwise JudgeSites names the nodes.
 				r.Warn("left_behind", "%s", w.Text)

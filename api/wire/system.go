@@ -43,6 +43,9 @@ type HealthAnswer struct {
 	// down. It is absent before release 7.
 	UnreachablePeers *[]UnreachablePeer `json:"unreachable_peers,omitzero"`
 
+	// ListsNoPeers says that the cluster has several members, but this node's peers setting names only itself.
+	ListsNoPeers bool `json:"lists_no_peers,omitzero"`
+
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
 	// Warnings lists the same problems and any reminders, each with a stable code. It is absent if there are none, and

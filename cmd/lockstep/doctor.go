@@ -194,7 +194,11 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	default:
 		fmt.Fprintln(w, "No action is needed.")
 	}
-	for i, f := range d.Causes() {
+	causes := d.Causes()
+	for i, f := range causes {
+		if i > 0 && status.IsReminder(f) && !status.IsReminder(causes[i-1]) { // countProblems leaves these out.
+			fmt.Fprintln(w, "Reminders:")
+		}
 		if i == 0 {
 			fmt.Fprintf(w, "Next step:\n! %s\n  %s\n\n", f.Text, f.Advice)
 		} else {

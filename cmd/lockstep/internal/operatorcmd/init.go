@@ -93,8 +93,8 @@ func (a commands) remarkSecondCluster(ctx context.Context) {
 
 	nodes := cli.AskEach(ctx, a.App, a.Addrs(), (*client.Client).Health)
 	if slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && h.HasKeys }) {
-		a.Remark("Another of these addresses already has a cluster with keys, so this is a second one. Do not use " +
-			"it before you have run 'lockstep doctor'.")
+		a.Say("Warning: another of these addresses already has a cluster with keys. Do not use a second one " +
+			"before you have run 'lockstep doctor'.")
 	}
 }
 

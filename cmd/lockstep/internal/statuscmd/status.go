@@ -156,6 +156,8 @@ func printReport(w io.Writer, r *status.Report) {
 		state = "serving requests and accepting writes"
 	case r.Serves:
 		state = "serving requests, but not accepting writes"
+	case !slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool { return n.Health != nil }):
+		state = "unknown, because no address responds"
 	}
 	cli.Row(w, "CLUSTER", state)
 	cli.Row(w, "LEADER", r.Leader)
