@@ -77,7 +77,7 @@ func TestFirstNodeOfAGrownCluster(t *testing.T) {
 	first.ListsNoPeers = true
 
 	got := causesOf(nil, first, ledByB, ledByB)
-	wantNextStep(t, "grown", got, "add the other nodes to peers", "b lists")
+	wantNextStep(t, "grown", got, "add the other nodes to peers", "b has no")
 	if len(got) != 1 || !IsReminder(got[0]) {
 		t.Errorf("got %v, want one reminder", got)
 	}

@@ -78,8 +78,8 @@ func (r *Report) Judge(now time.Time) {
 		}
 		r.judgeWarnings(h)
 		if h.ListsNoPeers {
-			r.Warn(noPeers, "%s lists no other node in its peers setting, so a replacement would start an empty cluster",
-				h.Name)
+			r.Warn(noPeers, "%s has no other node in its peers setting, so its replacement would start an empty "+
+				"cluster", h.Name)
 		}
 		if h.AppliedIndex+maxLagEntries < newest && !h.CutOff {
 			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)

@@ -22,7 +22,7 @@ const (
 )
 
 // These constants govern retries after a failed fetch. A login that needs the issuer starts a retry and waits for it,
-// so that the first login after the issuer's recovery succeeds. The wait is short, because the issuer may still be down.
+// so that the first login after the issuer's recovery succeeds. The wait is short, because it may still be down.
 const (
 	retryInterval = time.Second     // delay between a failure and the next attempt
 	retryWait     = 2 * time.Second // how long a login waits for a retry

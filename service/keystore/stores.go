@@ -70,7 +70,7 @@ func (c *Client) enter(record *kms.KeyStore, operation string) (leave func(Fault
 	}, nil
 }
 
-// CallsPerStore returns how many calls a key store usually has room for beside a health check. The gate queues the rest.
+// CallsPerStore returns how many calls a key store usually has room for beside a health check.
 func (c *Client) CallsPerStore() int { return max(1, c.config.MaxCalls/4-1) }
 
 func errBusy() *Error {
