@@ -26,7 +26,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
-	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -34,31 +33,22 @@ import (
 
 const balancer = "kms.example.com" // host name in the recipes
 
-// recipe returns the configuration in docs/operations/nodes.md whose first line names file, or a file in deploy.
+// recipe returns a file in deploy/balancers.
 func recipe(t *testing.T, file string) string {
 	t.Helper()
-	if strings.HasPrefix(file, "deploy/") {
-		config, err := os.ReadFile("../" + file)
-		check(t, err)
-		return string(config)
-	}
-	for _, block := range manual.Blocks(t, docs+"operations/nodes.md", "") {
-		if first, _, _ := strings.Cut(block, "\n"); strings.HasPrefix(first, "# ") && strings.HasSuffix(first, file) {
-			return block
-		}
-	}
-	t.Fatalf("docs/operations/nodes.md has no %s", file)
-	return ""
+	config, err := os.ReadFile("../deploy/balancers/" + file)
+	check(t, err)
+	return string(config)
 }
 
-// proxies lists the load balancers that have a recipe in docs/operations/nodes.md. Each entry has the recipe's
-// file name, Debian's surrounding configuration and the command to run.
+// proxies lists the load balancers that have a recipe in deploy/balancers. Each entry has the recipe's file name,
+// Debian's surrounding configuration and the command to run.
 var proxies = map[string]struct {
 	file   string
 	around func(t *testing.T, dir, recipe string) string
 	run    func(config string) []string
 }{
-	"haproxy": {"/etc/haproxy/haproxy.cfg", func(t *testing.T, _, recipe string) string {
+	"haproxy": {"haproxy-rest.cfg", func(t *testing.T, _, recipe string) string {
 		debian, err := os.ReadFile("/etc/haproxy/haproxy.cfg")
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +57,7 @@ var proxies = map[string]struct {
 		_, defaults, _ := strings.Cut(string(debian), "\ndefaults\n")
 		return "defaults\n" + defaults + "\n" + recipe
 	}, func(config string) []string { return []string{"-db", "-f", config} }},
-	"nginx": {"deploy/balancers/nginx.conf", func(_ *testing.T, dir, recipe string) string {
+	"nginx": {"nginx.conf", func(_ *testing.T, dir, recipe string) string {
 		return fmt.Sprintf("daemon off; user root; pid %s/pid; events {} http { access_log off; client_body_temp_path %[1]s/body; proxy_temp_path %[1]s/proxy;\n%s}\n", dir, recipe)
 	}, func(config string) []string { return []string{"-e", "stderr", "-c", config} }},
 }
@@ -97,7 +87,8 @@ func TestLoadBalancers(t *testing.T) {
 				t.Fatal(err, err2)
 			}
 			text := p.around(t, dir, recipe(t, p.file))
-			for _, of := range [][2]string{{"bind :443", "bind " + addr}, {"listen 443", "listen " + addr}, {"/etc/haproxy/kms.pem", both}, {"/etc/nginx/kms.pem", cert},
+			for _, of := range [][2]string{{"bind :443", "bind " + addr}, {"listen 443", "listen " + addr},
+				{"127.0.0.1:8199", freeport.Addr(t)}, {"/etc/haproxy/kms.pem", both}, {"/etc/nginx/kms.pem", cert},
 				{"/etc/nginx/kms-key.pem", key}, {"/etc/lockstep/ca.pem", c.CACert()}, {"kms1.example.com:8200", strings.TrimPrefix(c.Nodes[0].APIAddr, "https://")},
 				{"kms2.example.com:8200", strings.TrimPrefix(c.Nodes[1].APIAddr, "https://")}, {"kms3.example.com:8200", strings.TrimPrefix(c.Nodes[2].APIAddr, "https://")}} {
 				text = strings.ReplaceAll(text, of[0], of[1])

@@ -40,13 +40,6 @@ const (
 // "decrypt" with the name of a key, or "read" or "write" with the name of a secret.
 type client func(ctx context.Context, operation, name string, data []byte) ([]byte, error)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // createUser creates a user with only the permissions that the clients need, and returns ACCESS_KEY_ID.SECRET.
 func createUser(t *testing.T, c *cluster.Cluster, name string) string {
 	return strings.TrimSpace(c.Script(t, "user="+name+`
@@ -65,12 +58,14 @@ func startHAProxy(t *testing.T, c *cluster.Cluster, page *cluster.Manual) (awsUR
 	debian, err := os.ReadFile("/etc/haproxy/haproxy.cfg")
 	must(t, err)
 	_, defaults, _ := strings.Cut(string(debian), "\ndefaults\n") // The earlier part configures the system service.
-	config := "defaults\n" + defaults
+	stats := cluster.SpareAddress(t)
+	config := "global\nstats socket " + stats + "\ndefaults\n" + defaults
 	page.Run(`lockstep cert server lb --host 127.0.0.1 --ca "$CA" --out .; cat lb.pem lb-key.pem >kms.pem`,
 		"CA="+filepath.Dir(c.CAFile))
 	add := func(bind string, port int, nodes []string) string {
 		addr := cluster.SpareAddress(t)
-		names := []string{bind, "bind " + addr, "/etc/haproxy/kms.pem", "kms.pem", "/etc/lockstep/ca.pem", c.CAFile}
+		names := []string{bind, "bind " + addr, "/etc/haproxy/kms.pem", "kms.pem", "/etc/lockstep/ca.pem", c.CAFile,
+			fmt.Sprint("127.0.0.1:", port-1), cluster.SpareAddress(t)} // The last is the relay of health checks.
 		for n, url := range nodes {
 			names = append(names, fmt.Sprintf("kms%d.example.com:%d", n+1, port), strings.TrimPrefix(url, "https://"))
 		}
@@ -80,14 +75,24 @@ func startHAProxy(t *testing.T, c *cluster.Cluster, page *cluster.Manual) (awsUR
 	awsAddr := add("bind :443", 8200, c.Nodes)
 	vaultAddr := add("bind :8400", 8400, c.Vault)
 	page.Start(nil, program, "-db", "-f", page.Write("haproxy.cfg", config))
-	page.Await("HAProxy", func() error {
-		conn, err := net.Dial("tcp", vaultAddr)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
+	page.Await("the first health checks", func() error { return checksPassed(stats, 2*len(c.Nodes)) })
 	return "https://" + awsAddr, "https://" + vaultAddr
+}
+
+// checksPassed asks HAProxy's stats socket whether the given number of servers have passed their last health check.
+func checksPassed(socket string, want int) error {
+	conn, err := net.Dial("tcp", socket)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+
+	fmt.Fprintln(conn, "show stat")
+	stats, err := io.ReadAll(conn)
+	if got := strings.Count(string(stats), "L7OK,"); got != want {
+		return fmt.Errorf("%d of %d have passed: %v", got, want, err)
+	}
+	return nil
 }
 
 // goClients starts integration/goclients, and returns a function that creates a client in that process.
@@ -106,7 +111,7 @@ func goClients(t *testing.T, c *cluster.Cluster) func() client {
 		io.Reader
 		io.WriteCloser
 	}{out, in})
-	type request struct {
+	type rpcRequest struct {
 		Client                 int
 		Deadline               time.Time
 		Token, Operation, Name string
@@ -119,7 +124,7 @@ func goClients(t *testing.T, c *cluster.Cluster) func() client {
 		number := created
 		return func(ctx context.Context, operation, name string, data []byte) (out []byte, err error) {
 			deadline, _ := ctx.Deadline()
-			err = process.Call("Clients.Call", request{number, deadline, token, operation, name, data}, &out)
+			err = process.Call("Clients.Call", rpcRequest{number, deadline, token, operation, name, data}, &out)
 			return out, err
 		}
 	}

@@ -1,21 +1,35 @@
 package availability
 
 import (
+	"cmp"
+	"context"
 	"encoding/pem"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 	"github.com/lockstep-kms/lockstep/integration/clients/need"
 )
 
 func TestMain(m *testing.M) { cluster.Main(m) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 // fakeNode leaves every response unfinished until finish is signalled, except those to health checks.
 type fakeNode struct {
@@ -41,39 +55,53 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 }
 
+// A route is a way through one of the manual's HAProxy configurations.
+type route struct {
+	page, section string
+	method        string
+	queued        bool // Every request is treated as part of a burst.
+}
+
+const nodesPage = "operations/nodes.md"
+
 // The manual's HAProxy configurations send nothing new to a stopping node, but let its requests finish. They close
 // the connections to a frozen node, except for KMIP, whose clients may never reconnect.
 func TestHAProxyLeavesNodes(t *testing.T) {
-	for section, page := range map[string]string{
-		"frontend kms": "operations/nodes.md", "lockstep-vault": "operations/nodes.md",
-		"lockstep-site": "operations/nodes.md", "lockstep-kv": "integrations/storage.md",
-		"lockstep-kmip": "integrations/kmip.md",
+	for name, r := range map[string]route{
+		"rest":        {nodesPage, "lockstep-rest", "GET", false},
+		"rest-quick":  {nodesPage, "lockstep-rest", "GET", true},
+		"rest-slow":   {nodesPage, "lockstep-rest", "POST", true},
+		"vault":       {nodesPage, "lockstep-vault", "GET", false},
+		"vault-quick": {nodesPage, "lockstep-vault", "GET", true},
+		"vault-slow":  {nodesPage, "lockstep-vault", "POST", true},
+		"site":        {nodesPage, "lockstep-site", "GET", false},
+		"kv":          {"integrations/storage.md", "lockstep-kv", "GET", false},
+		"kmip":        {"integrations/kmip.md", "lockstep-kmip", "GET", false},
 	} {
 		for _, fault := range []string{"stopping", "frozen"} {
-			t.Run(section+"/"+fault, func(t *testing.T) {
+			t.Run(name+"/"+fault, func(t *testing.T) {
 				t.Parallel()
-				manual := new(cluster.Cluster).Manual(t, page)
 				node := &fakeNode{finish: make(chan struct{})}
-				get := proxyTo(t, manual, section, node)
-				var running io.Reader
-				manual.Await("a response", func() (err error) {
-					running, err = get()
-					return err
-				})
+				p := proxyTo(t, r, node)
+				running, err := p.start(t.Context(), request{r.method, "/", ""})
+				must(t, err)
+				defer running.Close()
+
 				node.stopping.Store(fault == "stopping")
 				node.frozen.Store(fault == "frozen")
-				manual.Await("the end of two failed checks", func() error {
-					if n := node.failedChecks.Load(); n < 3 {
+				p.Await("the end of the failed checks", func() error {
+					if n := node.failedChecks.Load(); n <= p.fall {
 						return fmt.Errorf("%d have begun", n)
 					}
 					return nil
 				})
-				if _, err := get(); err == nil {
+				if _, err := p.start(t.Context(), request{r.method, "/", ""}); err == nil {
 					t.Error("the node still gets new requests")
 				}
+
 				close(node.finish)
-				_, err := io.ReadAll(running)
-				if wantClosed := fault == "frozen" && section != "lockstep-kmip"; (err != nil) != wantClosed {
+				_, err = io.ReadAll(running)
+				if wantClosed := fault == "frozen" && name != "kmip"; (err != nil) != wantClosed {
 					t.Errorf("the running request ended with error %v; want an error: %v", err, wantClosed)
 				}
 			})
@@ -81,30 +109,128 @@ func TestHAProxyLeavesNodes(t *testing.T) {
 	}
 }
 
-// proxyTo runs a section of the manual with node as its only server. It returns a function that starts a request.
-func proxyTo(t *testing.T, manual *cluster.Manual, section string, node http.Handler) func() (io.Reader, error) {
+// Calls that wait on a node hold up neither a burst of quick calls nor a later write.
+func TestHAProxyPassesSlowCalls(t *testing.T) {
+	for section, calls := range map[string]struct {
+		slow, quick []request
+		write       request
+	}{
+		"lockstep-rest": {
+			slow: []request{{"POST", "/v1/keys", ""}, {"POST", "/v1/keys/a/disable?wait=all", ""},
+				{"POST", "/v1/assume-role-with-web-identity", ""}, {"POST", "/", "TrentService.GenerateDataKeyPair"}},
+			quick: []request{{"GET", "/v1/secrets/a/value", ""}, {"POST", "/v1/keys/a/encrypt", ""},
+				{"POST", "/v1/decrypt", ""}, {"POST", "/", "TrentService.GenerateDataKey"}},
+			write: request{"POST", "/v1/aliases", ""},
+		},
+		"lockstep-vault": {
+			slow:  []request{{"POST", "/v1/transit/keys/a", ""}, {"PUT", "/v1/auth/kubernetes/login", ""}},
+			quick: []request{{"GET", "/v1/app/data/a", ""}, {"PUT", "/v1/transit/decrypt/a", ""}},
+			write: request{"PUT", "/v1/app/data/a", ""},
+		},
+	} {
+		t.Run(section, func(t *testing.T) {
+			t.Parallel()
+			p := proxyTo(t, route{page: nodesPage, section: section}, http.HandlerFunc(
+				func(_ http.ResponseWriter, q *http.Request) {
+					if slices.Contains(calls.slow, request{q.Method, q.RequestURI, q.Header.Get("X-Amz-Target")}) {
+						<-q.Context().Done()
+					}
+				}))
+
+			const burst = 200 // more than a backend takes at once
+			var sent, finished sync.WaitGroup
+			for i := range burst {
+				sent.Add(1)
+				done := sync.OnceFunc(sent.Done)
+				trace := &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { done() }}
+				go func() {
+					defer done()
+					p.start(httptrace.WithClientTrace(t.Context(), trace), calls.slow[i%len(calls.slow)])
+				}()
+			}
+			sent.Wait()
+
+			errs := make([]error, burst)
+			for i := range burst {
+				finished.Go(func() { errs[i] = p.do(t.Context(), calls.quick[i%len(calls.quick)], 20*time.Second) })
+			}
+			finished.Wait()
+			must(t, cmp.Or(errs...))
+			p.Await("a write", func() error { return p.do(t.Context(), calls.write, time.Second) })
+		})
+	}
+}
+
+// proxy is a running HAProxy.
+type proxy struct {
+	*cluster.Manual
+	url    string
+	client *http.Client
+	fall   int32 // how many checks in a row must fail
+}
+
+type request struct{ method, path, awsTarget string }
+
+// proxyTo runs a section of the manual with node as its only server.
+func proxyTo(t *testing.T, r route, node http.Handler) *proxy {
 	server := httptest.NewTLSServer(node)
 	t.Cleanup(server.Close)
+	manual := new(cluster.Cluster).Manual(t, r.page)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	config := manual.Block(section, "/etc/lockstep/ca.pem", manual.Write("ca.pem", string(ca)))
+	names := []string{"/etc/lockstep/ca.pem", manual.Write("ca.pem", string(ca))}
+	if r.queued {
+		names = append(names, "if !burst", "if FALSE")
+	}
+
 	addr := cluster.SpareAddress(t)
-	config = regexp.MustCompile(`bind .*`).ReplaceAllString(config, "bind "+addr)
-	config, _, _ = strings.Cut(config, "server kms1")
-	config = fmt.Sprintf("defaults\nmode http\n%sserver node %s\n", config, server.Listener.Addr())
+	config := manual.Block(r.section, names...)
+	for pattern, text := range map[string]string{
+		`bind (:|127\.0\.0\.1:8400).*`:       "bind " + addr,
+		`127\.0\.0\.1:8[13]99`:               cluster.SpareAddress(t), // the relay of health checks
+		`server kms[2-6] .*`:                 "",
+		`kms1\.example\.com:\d+( port \d+)?`: server.Listener.Addr().String(),
+	} {
+		config = regexp.MustCompile(pattern).ReplaceAllString(config, text)
+	}
 	manual.Start(nil, need.Program(t, "haproxy"), "-db", "-f", manual.Write("haproxy.cfg", config))
-	url := "http://" + addr
+
+	fall, err := strconv.Atoi(regexp.MustCompile(` fall (\d+)`).FindStringSubmatch(config)[1])
+	must(t, err)
+	p := &proxy{manual, "http://" + addr, server.Client(), int32(fall)}
 	if strings.Contains(config, "mode tcp") {
-		url = "https://" + addr
+		p.url = "https://" + addr
 	}
-	return func() (io.Reader, error) {
-		response, err := server.Client().Get(url)
-		if err != nil {
-			return nil, err
-		}
-		t.Cleanup(func() { response.Body.Close() })
-		if response.StatusCode != http.StatusOK {
-			return nil, fmt.Errorf("status %s", response.Status)
-		}
-		return response.Body, nil
+	p.Await("HAProxy", func() error { return p.do(t.Context(), request{"GET", "/v1/sys/health", ""}, time.Second) })
+	return p
+}
+
+// start sends a request, and returns the body of its response if the status is 200.
+func (p *proxy) start(ctx context.Context, r request) (io.ReadCloser, error) {
+	q, err := http.NewRequestWithContext(ctx, r.method, p.url+r.path, nil)
+	if err != nil {
+		return nil, err
 	}
+	q.Host = "balancer.test" // The node's certificate lacks this name, so HAProxy must not verify it.
+	q.Header.Set("X-Amz-Target", r.awsTarget)
+
+	response, err := p.client.Do(q)
+	if err != nil {
+		return nil, err
+	}
+	if response.StatusCode != http.StatusOK {
+		response.Body.Close()
+		return nil, fmt.Errorf("%s %s: status %s", r.method, r.path, response.Status)
+	}
+	return response.Body, nil
+}
+
+// do makes a request that must succeed within the given time.
+func (p *proxy) do(ctx context.Context, r request, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	body, err := p.start(ctx, r)
+	if err != nil {
+		return err
+	}
+	return body.Close()
 }
