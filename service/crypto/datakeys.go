@@ -104,7 +104,7 @@ func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (an
 	if q.DryRun {
 		return nil, gate.OrDryRun(material.CheckSupported(q.KeyPairSpec))
 	}
-	pair, err := generatePair(r, q.KeyPairSpec)
+	pair, err := r.GeneratePair(q.KeyPairSpec)
 	if err != nil {
 		return nil, err
 	}
@@ -118,13 +118,4 @@ func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (an
 	}
 	return &kms.GenerateDataKeyPairAnswer{PrivateKeyPlaintext: kms.Sensitive(pair.Private), PrivateKeyCiphertextBlob: sealed,
 		PublicKey: pair.Public, KeyPairSpec: q.KeyPairSpec, KeyID: k.ARN, KeyMaterialID: k.Current().ID}, nil
-}
-
-// generatePair generates a key pair. Only a few generations run at once, because an RSA key takes seconds of CPU time.
-func generatePair(r *gate.Request, spec kms.KeySpec) (material.Pair, error) {
-	if err := r.AwaitKeygen(spec); err != nil {
-		return material.Pair{}, err
-	}
-	defer r.EndTurn()
-	return material.GeneratePair(spec)
 }

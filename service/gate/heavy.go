@@ -2,6 +2,7 @@ package gate
 
 import (
 	"runtime"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -24,6 +25,29 @@ func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	defer r.EndTurn()
 	r.generatedMaterial, err = material.Generate(spec)
 	return r.generatedMaterial, err
+}
+
+// GeneratePair generates a data key pair, whose private key the caller must wipe. An RSA key takes seconds, during which
+// the caller may lose its permission. So GeneratePair calls Recheck, and keeps the pair for the handler's next run.
+func (r *Request) GeneratePair(spec kms.KeySpec) (material.Pair, error) {
+	if r.generatedMaterial == nil {
+		if err := r.AwaitKeygen(spec); err != nil {
+			return material.Pair{}, err
+		}
+
+		pair, err := material.GeneratePair(spec)
+		r.EndTurn()
+		r.generatedMaterial, r.generatedPublic = pair.Private, pair.Public
+		_, r.waited = queuedKeygens[spec]
+		if err == nil {
+			err = r.Recheck()
+		}
+		if err != nil {
+			return material.Pair{}, err
+		}
+	}
+
+	return material.Pair{Private: slices.Clone(r.generatedMaterial), Public: r.generatedPublic}, nil
 }
 
 // WipeGenerated wipes the material that Generate made. Gate.Do does this by itself, so only the owner of a request from

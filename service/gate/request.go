@@ -104,6 +104,7 @@ type outcome struct {
 	answer       any    // response passed to finish; wiped if it is not sent
 
 	generatedMaterial secret.Bytes    // material of the key being created
+	generatedPublic   []byte          // see GeneratePair
 	used              [2]*catalog.Key // keys to record as used if the call succeeds
 	usedKeyCount      int
 	pendingDeletion   *catalog.Key // key that was refused because it is pending deletion
