@@ -127,7 +127,10 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		Certificates: cfg.ClientCertificates, Now: now})
 	issuers := oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.Of("oidc")})
 	quota := limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}
+	closing, refuseQueued := context.WithCancel(context.Background())
+	s.refuseQueued = refuseQueued
 	return service.New(gate.Config{
+		Closing:         closing,
 		Catalog:         n.catalog,
 		Node:            gateNode{n.cluster},
 		Cluster:         n,

@@ -66,6 +66,7 @@ type Server struct {
 	log             *slog.Logger
 	audit           *audit.Log
 	fatal           chan error    // capacity 1; the error that stops the node
+	refuseQueued    func()        // ends gate.Config.Closing
 	stopNow         chan struct{} // closed by StopNow
 	stopNowOnce     sync.Once
 	closers         []closer // in the order of opening; closed in reverse
@@ -216,6 +217,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	grace, cancel := context.WithTimeout(shutdownCtx, 5*time.Second)
 	defer cancel()
+	defer time.AfterFunc(3*time.Second, s.refuseQueued).Stop() // Clients can retry a refusal safely.
 	kmipStopped := stopKMIP()
 	for _, h := range []*http.Server{s.http, s.vaultHTTP, s.metricsHTTP} {
 		if h != nil && h.Shutdown(grace) != nil {

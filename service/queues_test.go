@@ -1,6 +1,8 @@
 package service_test
 
 import (
+	"context"
+	"crypto/x509"
 	"fmt"
 	"slices"
 	"sync"
@@ -32,6 +34,30 @@ func TestManyRSAKeysAreCreatedAtOnce(t *testing.T) {
 
 	for i := range cap(errs) {
 		servicetest.Want(t, fmt.Sprint("key ", i), <-errs, "")
+	}
+}
+
+func TestKeyPairIsWithheldAfterARevocation(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	for _, want := range []kms.Code{"", kms.CodeKeyDisabled} {
+		key, leases := w.CreateKey(w.Alice), 0
+		w.SetFaults(servicetest.Faults{Lease: func() error {
+			if leases++; leases == 2 { // The pair has just been generated.
+				op := map[bool]*kms.Operation{true: kms.OpEnableKey, false: kms.OpDisableKey}[want == ""]
+				w.CreateKey(w.Bob)
+				w.Must(t, w.Alice, op, &kms.KeyRequest{KeyID: key})
+			}
+			return nil
+		}})
+
+		a, err := w.Do(w.Alice, kms.OpGenerateDataKeyPair,
+			&kms.GenerateDataKeyPairRequest{KeyID: key, KeyPairSpec: kms.RSA2048})
+		servicetest.Want(t, "the key pair", err, want)
+		if err == nil {
+			if _, err := x509.ParsePKCS8PrivateKey(a.(*kms.GenerateDataKeyPairAnswer).PrivateKeyPlaintext); err != nil {
+				t.Errorf("the pair of the first run: %v", err)
+			}
+		}
 	}
 }
 
@@ -73,19 +99,22 @@ func (noRoom) MoveToWaitingRoom(...string) bool { return false }
 func TestARequestInAQueue(t *testing.T) {
 	const turns = 63
 	for name, row := range map[string]struct {
-		meanwhile func(t *testing.T, w *world, key string)
-		noRoom    bool
-		want      kms.Code
+		meanwhile     func(t *testing.T, w *world, key string)
+		noRoom, stops bool
+		want          kms.Code
 	}{
 		"is served": {meanwhile: func(_ *testing.T, w *world, _ string) { w.CreateKey(w.Alice) }},
 		"sees a revocation": {want: kms.CodeKeyDisabled, meanwhile: func(t *testing.T, w *world, key string) {
 			w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 		}},
+		"is refused by a node that stops":   {stops: true, want: kms.CodeUnavailable},
 		"needs a place in the waiting room": {noRoom: true, want: kms.CodeThrottled},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				base, alice := servicetest.NewestWorld(t, servicetest.Options{})
+				closing, stop := context.WithCancel(t.Context())
+				defer stop()
+				base, alice := servicetest.NewestWorld(t, servicetest.Options{Closing: closing})
 				w := &world{World: base}
 				key := alice.NewKey(t, servicetest.KeyIn(alice.NewStore(t, "hsm"), "k")).KeyID
 				hang := make(chan struct{})
@@ -107,6 +136,10 @@ func TestARequestInAQueue(t *testing.T) {
 				time.Sleep(time.Second / 2) // in simulated time
 				if row.meanwhile != nil {
 					row.meanwhile(t, w, key)
+				}
+				if row.stops {
+					stop()
+					synctest.Wait()
 				}
 				let()
 

@@ -10,7 +10,7 @@ import (
 // Limits limits the resources that requests may use.
 type Limits struct {
 	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"maximum request body size in bytes"`
-	MaxConcurrent     int   `yaml:"max_concurrent" help:"maximum concurrent requests; others get status 429"`
+	MaxConcurrent     int   `yaml:"max_concurrent" help:"maximum concurrent requests; others wait up to 1 s"`
 	MaxConnections    int   `yaml:"max_connections" help:"maximum client connections on all ports; 0 is automatic"`
 	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"keys per account, across all regions; 0 is automatic"`
 	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"bytes per encryption, 4096 to 524288; 0 is automatic"`

@@ -186,6 +186,8 @@ type Config struct {
 
 	// CheckGrowth returns an error while the node has no memory for further stored data; see Grows. It may be nil.
 	CheckGrowth func() error
+	// Closing, if set, ends shortly before the node closes its connections. Queued requests are then refused.
+	Closing context.Context
 
 	Observer Observer // may be nil
 	Watch    Watch    // for GetClusterStatus

@@ -44,6 +44,9 @@ func New(c Config, t *Table) *Gate {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
+	if c.Closing == nil {
+		c.Closing = context.Background()
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

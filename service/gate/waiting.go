@@ -87,6 +87,7 @@ func (r *Request) awaitTurn(q Queue, name string) (*fairqueue.Turn, error) {
 
 	ctx, cancel := context.WithTimeout(r.Ctx, q.Patience)
 	defer cancel()
+	defer context.AfterFunc(r.gate.Closing, cancel)()
 	allowed := r.Wait(ctx, turn.Wait, account, account+"/"+caller)
 	if turn.Started() {
 		return turn, nil
@@ -96,6 +97,8 @@ func (r *Request) awaitTurn(q Queue, name string) (*fairqueue.Turn, error) {
 	switch {
 	case r.Ctx.Err() != nil:
 		return nil, r.errContextEnded()
+	case r.gate.Closing.Err() != nil:
+		return nil, kms.Errorf(kms.CodeUnavailable, "The node is stopping; nothing was changed. Use another node.")
 	case allowed && q.Expired != nil:
 		return nil, q.Expired
 	default:

@@ -238,7 +238,8 @@ type Options struct {
 	Backoff *limit.Backoff   // optional
 	Quota   *limit.Quota     // optional
 
-	CheckGrowth func() error // optional
+	CheckGrowth func() error    // optional
+	Closing     context.Context // optional
 
 	Sites    gate.Sites    // optional; see Sites
 	Observer gate.Observer // optional
@@ -278,6 +279,7 @@ func (c *Cluster) Node(o Options) *Node {
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
 		Sites:           o.Sites,
+		Closing:         o.Closing,
 		KeyStores:       keystore.New(keystore.Config{Transport: &c.Proxy}),
 		ProviderSetting: o.ProviderSetting,
 	})
