@@ -20,7 +20,7 @@ import (
 // These are added to -base-port. A single OpenBao node leaves them free.
 const (
 	issuerPort  = 5
-	haproxyPort = 6
+	haproxyPort = 6 // The next port relays its health checks.
 )
 
 var encodedValue = base64.StdEncoding.EncodeToString([]byte(secretValue))

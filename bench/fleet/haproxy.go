@@ -42,6 +42,7 @@ func (b *bench) startHAProxy(ctx context.Context, urls []string) (string, error)
 	if err != nil {
 		return "", err
 	}
+	config = strings.ReplaceAll(config, "127.0.0.1:8399", fmt.Sprint("127.0.0.1:", b.basePort+haproxyPort+1))
 	files := map[string][]byte{"haproxy.cfg": []byte(haproxyDefaults + config), "kms.pem": slices.Concat(cert, key),
 		"ca.pem": []byte(b.cert.CA)}
 	for name, content := range files {
