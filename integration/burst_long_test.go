@@ -79,7 +79,7 @@ func TestFullQueuesFitInto256MiB(t *testing.T) {
 	c.Eventually(2*time.Minute, "refusals by each queue", func(context.Context) error {
 		for name, refused := range refusals {
 			if refused.Load() < 100 {
-				return notYet(name + " still have room")
+				return notYet("%s still have room", name)
 			}
 		}
 		return nil

@@ -27,8 +27,8 @@ func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	return r.generatedMaterial, err
 }
 
-// GeneratePair generates a data key pair, whose private key the caller must wipe. An RSA key takes seconds, during which
-// the caller may lose its permission. So GeneratePair calls Recheck, and keeps the pair for the handler's next run.
+// GeneratePair generates a data key pair, whose private key the caller must wipe. An RSA key takes seconds, in which
+// a permission may be revoked. So GeneratePair calls Recheck, and keeps the pair for the handler's next run.
 func (r *Request) GeneratePair(spec kms.KeySpec) (material.Pair, error) {
 	if r.generatedMaterial == nil {
 		if err := r.AwaitKeygen(spec); err != nil {
