@@ -83,6 +83,17 @@ func (s *scriptedNodes) RoundTrip(q *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
+func TestSessionIsRenewedAfterABusyNode(t *testing.T) {
+	cfg := client.Config{Session: func(_ context.Context, _ *client.Client, rejected string) (string, error) {
+		return rejected + "t", nil
+	}}
+	withScripts(t, cfg, "busy1 unauthenticated,ok", func(t *testing.T, c *client.Client, _ *scriptedNodes) {
+		if _, err := c.CreateKey(t.Context(), &kms.CreateKeyRequest{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestBusyNodes(t *testing.T) {
 	type call func(context.Context, *client.Client) error
 	read := func(ctx context.Context, c *client.Client) error {
@@ -124,6 +135,8 @@ func TestBusyNodes(t *testing.T) {
 		{"unknown before", writes, "outcome_unknown,busy1", 0, never, "a@0s a@100ms outcome_unknown@100ms"},
 		{"unknown after", writes, "busy1 outcome_unknown", 2, never, "a@0s b@0s outcome_unknown@0s"},
 		{"unrecorded change", writes, "busy1,audit_blocked", 0, never, "a@0s a@1s audit_blocked@1s"},
+		{"unrecorded before", writes, "audit_blocked,busy1", 0, never, "a@0s a@100ms audit_blocked@100ms"},
+		{"unrecorded elsewhere", writes, "busy1 audit_blocked", 2, never, "a@0s b@0s audit_blocked@0s"},
 		{"proxy's error", writes, "busy1,proxy", 0, never, "a@0s a@1s unavailable@1s"},
 		{"read times out", []call{read}, "busy1 hang", 0, time.Second / 2, "a@0s b@0s throttled@500ms"},
 		{"hedge waits", []call{read}, "busy1,ok hang", 0, never, "a@0s b@0s a@1s ok@1s"},

@@ -244,7 +244,7 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 	failed := make([]error, len(c.nodes)) // the last error from each node
 	busy := &busyNodes{client: c, readyAt: map[*node]time.Time{}}
 	ask = busy.pace(ask)
-	o.meta.Attempts = 0
+	o.meta.Attempts, o.busyAttempts = 0, 0
 	c.routing.charge(-1, maxDebt)
 	for i, asked := 0, 0; i < attempts; i++ {
 		at := i % len(order)
@@ -298,10 +298,13 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 		}
 		// If an earlier attempt on this node may have applied the write, keep that attempt's error. The caller must
 		// learn that the write may have happened, even if the retry was rejected.
-		if o.idempotencyKey == "" || !mayHaveApplied(failed[n.index]) {
+		inDoubt := mayHaveApplied(failed[n.index]) || (isBusy(err) && leavesDoubt(failed[n.index]))
+		if o.idempotencyKey == "" || !inDoubt {
 			failed[n.index] = err
 		}
-		if !isBusy(err) {
+		if isBusy(err) {
+			o.busyAttempts++
+		} else {
 			pauseFor = err
 		}
 		// A wait for a site can outlast the idempotency key, and a retry would then make the change a second time.

@@ -39,6 +39,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -158,7 +159,7 @@ func (u *Unanswered) Error() string {
 // been applied, because a rejection by another node does not rule that out. Then come the other error responses, and
 // last the transport errors, which have no error code.
 func (u *Unanswered) Unwrap() []error {
-	var answered, silent []error
+	var answered, busy, silent []error
 	for _, n := range u.Nodes {
 		switch {
 		case errors.Is(n.Err, errMaybeApplied):
@@ -167,11 +168,13 @@ func (u *Unanswered) Unwrap() []error {
 			silent = append(silent, n.Err)
 		case mayHaveApplied(n.Err):
 			answered = append([]error{n.Err}, answered...)
+		case isBusy(n.Err): // It says that nothing was changed, which another node's error may not.
+			busy = append(busy, n.Err)
 		default:
 			answered = append(answered, n.Err)
 		}
 	}
-	return append(answered, silent...)
+	return slices.Concat(answered, busy, silent)
 }
 
 // New returns a Client. It does not connect.
@@ -257,6 +260,7 @@ type Meta struct {
 
 // options holds the options of one call.
 type options struct {
+	busyAttempts   int // those of meta.Attempts that a busy node refused
 	idempotencyKey string
 	minIndex       string
 	wait           string
