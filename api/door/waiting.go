@@ -5,6 +5,8 @@ import "sync"
 const (
 	// placesPerSlot is the size of the waiting room, as a multiple of Config.Concurrency.
 	placesPerSlot = 4
+	// A large request takes several places, which bounds the bodies even on a node without a memory limit.
+	bytesPerPlace = 32 << 10
 	// minWaitingMemory lets a few requests wait even on a node whose state fills its memory.
 	minWaitingMemory = 4 << 20
 )
@@ -62,6 +64,7 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) bool {
 	}
 
 	p := &place{room: w, shares: shares, holding: holding{places: 1, bytes: a.memory.bytes}}
+	p.places += int64(a.size() / bytesPerPlace)
 	if a.memory.lane != nil && a.size()+a.memory.stored <= maxUsualRequest {
 		release(&a.memory.lane)
 		p.unreserved = int64(memoryPerRequest + memoryPerByte*a.size())
@@ -70,6 +73,7 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) bool {
 
 	w.add(shares, p.holding)
 	release(&a.slot)
+	release(&a.largeBodySlot)
 	a.slot, a.limiter = p, nil
 	return true
 }

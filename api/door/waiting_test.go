@@ -1,6 +1,7 @@
 package door
 
 import (
+	"bytes"
 	"math"
 	"net/http/httptest"
 	"testing"
@@ -62,6 +63,23 @@ func TestNoShareFillsTheWaitingRoom(t *testing.T) {
 		if w := &d.waiting; w.total != (holding{}) || len(w.byShare) > 0 || d.memory.reserved.Load() != 0 {
 			t.Errorf("%s: %v and %v are still held", name, w.total, w.byShare)
 		}
+	}
+}
+
+func TestLargeBodiesWaitWithinBounds(t *testing.T) {
+	d, waiting := New(Config{Concurrency: 1024}), 0
+	for ; waiting < 100; waiting++ {
+		in, err := admit(d, httptest.NewRequest("POST", "/", bytes.NewReader(make([]byte, 1<<20))))
+		if err != nil {
+			t.Fatalf("beside %d waiting requests: %v", waiting, err)
+		}
+		if !in.MoveToWaitingRoom("account", "account/caller") {
+			break
+		}
+	}
+
+	if waiting != 63 {
+		t.Errorf("%d requests of 1 MiB wait, want 63", waiting)
 	}
 }
 

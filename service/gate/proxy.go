@@ -19,9 +19,6 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 		// No guard takes a call back. The gate meets this refusal by confirming the view and deciding again.
 		return kms.Errorf(kms.CodeInvalidState, "This node has not caught up with the leader.")
 	}
-	if err := r.pin.Sealing(); err != nil {
-		return err
-	}
 	if r.Ctx.Err() != nil {
 		return r.errContextEnded()
 	}
@@ -39,7 +36,7 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 		return err
 	}
 
-	if err == nil {
+	if err = cmp.Or(r.pin.Sealing(), err); err == nil {
 		r.calledProxy = true
 		err = call(r.gate.KeyStores, keystore.Call{Store: s, Principal: r.Principal.ARN, Operation: r.Op.Name,
 			RequestID: cmp.Or(r.Call.RequestID, "-")})
