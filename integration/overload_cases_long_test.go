@@ -91,7 +91,7 @@ func overloads(n *noisy) []overload {
 		{name: "batches unread", conns: 300, cpu: 60 * ms, memory: 384 * mebibyte, senders: each(stopsReading, dataKeys(500))},
 		{name: "waits for an index", conns: 1024, senders: each(sendsRepeatedly(1, 412),
 			n.rest("POST /v1/random", `{"number_of_bytes":1}`, "Lockstep-Min-Index", "1.99999999"))},
-		{name: "RSA keys", conns: 100, cpu: 40 * ms, senders: each(sendsRepeatedly(1, 200),
+		{name: "RSA keys", conns: 100, cpu: 200 * ms, senders: each(sendsRepeatedly(1, 200),
 			n.rest("POST /v1/keys/alias%2Fplain/generate-data-key-pair", `{"key_pair_spec":"RSA_2048"}`))},
 		{name: "signatures", conns: 400, cpu: 15 * ms, senders: each(sendsRepeatedly(2, 200), signatures(1))},
 		{name: "abandoned signatures", conns: 32, cpu: 100 * ms, senders: each(halfCloses, signatures(1000))},

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -217,28 +219,34 @@ func TestThrottling(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)
 	one, rec := client(t, onCluster(t, cl, cl.Nodes[0]), func(o *kms.Options) { o.RetryMaxAttempts = 2 })
-	in := &kms.GenerateDataKeyPairWithoutPlaintextInput{KeyId: k.KeyId, KeyPairSpec: types.DataKeyPairSpecRsa3072}
+	in := &kms.GenerateDataKeyPairWithoutPlaintextInput{KeyId: k.KeyId, KeyPairSpec: types.DataKeyPairSpecRsa4096}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	retried := func() bool {
+		seen := map[string]bool{}
+		return slices.ContainsFunc(rec.attempts("GenerateDataKeyPairWithoutPlaintext"), func(s sent) bool {
+			again := seen[s.invocation]
+			seen[s.invocation] = true
+			return again
+		})
+	}
+
 	var wg sync.WaitGroup
-	for range 30 {
+	for range 20 + 16*max(2, runtime.GOMAXPROCS(0)) { // more than the node queues
 		wg.Go(func() {
-			if _, err := one.GenerateDataKeyPairWithoutPlaintext(t.Context(), in); err != nil {
-				var throttled interface{ ErrorCode() string }
-				if !errors.As(err, &throttled) || throttled.ErrorCode() != "ThrottlingException" {
-					t.Errorf("got %v", err)
-				}
+			_, err := one.GenerateDataKeyPairWithoutPlaintext(ctx, in)
+			var throttled interface{ ErrorCode() string }
+			if err != nil && ctx.Err() == nil &&
+				(!errors.As(err, &throttled) || throttled.ErrorCode() != "ThrottlingException") {
+				t.Errorf("got %v", err)
+			}
+			if retried() {
+				cancel() // The queued keys would take long.
 			}
 		})
 	}
 	wg.Wait()
-	tries := map[string]int{}
-	for _, s := range rec.attempts("GenerateDataKeyPairWithoutPlaintext") {
-		tries[s.invocation]++
-	}
-	again := 0
-	for _, n := range tries {
-		again += n - 1
-	}
-	if again == 0 {
+	if !retried() {
 		t.Error("nothing was throttled and tried again")
 	}
 }
