@@ -20,7 +20,8 @@ func (c *Client) withSession(ctx context.Context, p *preparedRequest, o *options
 		p.header.Set("Authorization", "Bearer "+token)
 		err = send()
 		// An earlier attempt may have applied a write, and the next token may belong to another caller.
-		if kms.CodeOf(err) != kms.CodeUnauthenticated || (o.idempotencyKey != "" && o.meta.Attempts-o.busyAttempts > 1) {
+		inDoubt := o.idempotencyKey != "" && o.meta.Attempts-o.busyAttempts > 1
+		if kms.CodeOf(err) != kms.CodeUnauthenticated || inDoubt {
 			break
 		}
 	}
