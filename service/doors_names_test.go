@@ -65,7 +65,7 @@ func TestKeyIDsInCapitalLetters(t *testing.T) {
 		}
 		f.rest(t, tt.method, tt.path, tt.body, http.StatusOK, "")
 	}
-	f.rest(t, "GET", "/v1/keys/NONE", "", http.StatusBadRequest, "Invalid keyId 'NONE'")
+	f.rest(t, "GET", "/v1/keys/NONE", "", http.StatusBadRequest, "Invalid key identifier 'NONE'")
 	// This is a different alias from alias/a.
 	f.rest(t, "GET", "/v1/keys/alias%2FA", "", http.StatusNotFound, "alias/A is not found")
 }

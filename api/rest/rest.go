@@ -24,6 +24,9 @@ import (
 // longestWait is the timeout of wait=all if the caller gives none. It outlasts every lease.
 const longestWait = kms.MaxSiteBound + 24*time.Hour
 
+// headerWarning is the response header for gate.Result.Warning.
+const headerWarning = "Lockstep-Warning"
+
 // Service is the interface that the door calls. *service.Service implements it.
 type Service = door.Service
 
@@ -133,9 +136,9 @@ func (d *Door) prepareCall(in *door.Admission, w http.ResponseWriter, q *http.Re
 func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, result *gate.Result, err error) {
 	switch {
 	case err != nil && result != nil:
-		d.door.ErrorAt(w, q, result.Epoch, result.Index, err)
+		d.door.ErrorAt(w, q, result.Epoch, result.Index, b.explain(err))
 	case err != nil:
-		d.door.Error(w, q, err)
+		d.door.Error(w, q, b.explain(err))
 	case b.route.Stream:
 		d.door.Stream(w, q, result.Epoch, result.Index, result.Answer.(*ceremony.SnapshotAnswer).Content)
 	default:
@@ -150,7 +153,7 @@ func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, resul
 		}
 		status := b.route.Status
 		if result.Warning != "" {
-			w.Header().Set("Lockstep-Warning", result.Warning)
+			w.Header().Set(headerWarning, result.Warning)
 		}
 		if result.Awaiting != nil {
 			status = http.StatusAccepted

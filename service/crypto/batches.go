@@ -148,7 +148,7 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 			}
 		}
 		e := kms.AsError(err)
-		out.Error = &kms.ItemError{Code: e.Code, Message: e.Message}
+		out.Error = &kms.ItemError{Code: e.Code, Message: validate.RESTMessage(e, reflect.TypeFor[Item]())}
 		p.countFailure(e)
 	}
 	return answer, nil

@@ -355,7 +355,7 @@ func reEncryptSource(q *kms.ReEncryptRequest) decryptInput {
 func checkDecryptInput(r *gate.Request, s decryptInput) error {
 	switch {
 	case s.ignoreCiphertext && !r.DryRun:
-		return kms.Errorf(kms.CodeValidation, "DryRunModifiers requires DryRun.")
+		return validate.Errorf(kms.CodeValidation, "{DryRunModifiers} requires {DryRun}.")
 	case s.ignoreCiphertext && s.key == "":
 		return kms.Errorf(kms.CodeValidation, "A key is required when IGNORE_CIPHERTEXT is set.")
 	case s.ignoreCiphertext && len(s.ciphertext) == 0:
@@ -506,12 +506,12 @@ func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
 
 func checkRandom(r *gate.Request, q *kms.GenerateRandomRequest) error {
 	if q.NumberOfBytes == nil {
-		return kms.Errorf(kms.CodeValidation, "NumberOfBytes is required.")
+		return validate.Errorf(kms.CodeValidation, "{NumberOfBytes} is required.")
 	}
 	if id := q.CustomKeyStoreID; id != "" {
 		return cmp.Or(validate.Named("StoreText").CheckText("customKeyStoreId", id),
-			error(kms.Errorf(kms.CodeUnsupported,
-				"Custom key stores cannot generate random bytes. Omit CustomKeyStoreId.")))
+			error(validate.Errorf(kms.CodeUnsupported,
+				"Custom key stores cannot generate random bytes. Omit {CustomKeyStoreId}.")))
 	}
 	r.NoteInt("numberOfBytes", *q.NumberOfBytes)
 	return validate.Named("NumberOfBytes").CheckNumber("numberOfBytes", *q.NumberOfBytes)

@@ -134,7 +134,8 @@ func parseSupportedValue(r *Request, m *validate.Field, v reflect.Value) error {
 }
 
 func refuseRecipient(*Request, *validate.Field, reflect.Value) error {
-	return kms.Errorf(kms.CodeUnsupported, "Delivery to an enclave (Recipient) is not supported; omit the parameter.")
+	return validate.Errorf(kms.CodeUnsupported,
+		"Delivery to an enclave ({Recipient}) is not supported; omit the parameter.")
 }
 
 // parseKeyField parses the identifier of the single key that the request refers to.

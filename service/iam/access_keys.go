@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 func accessKeyHandlers(all map[*kms.Operation]*gate.Handler) {
@@ -31,7 +32,7 @@ func holderNameOrCaller(r *gate.Request, name string) (string, error) {
 	case r.Principal.Type == kms.TypeRoot:
 		return kms.RootName, nil
 	}
-	return "", kms.Errorf(kms.CodeValidation, "Must specify userName when calling with non-User credentials")
+	return "", validate.Errorf(kms.CodeValidation, "Must specify {userName} when calling with non-User credentials")
 }
 
 func parseHolderName(r *gate.Request, _, name string) error {

@@ -250,11 +250,12 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	seconds := gate.OrElse(w.duration, defaultRoleSessionSeconds)
 	// A session that is requested from another role session (role chaining) lasts an hour at most, as at AWS.
 	if r.Principal.Type == auth.TypeAssumedRole && s.Issuer == r.Principal.ARN && seconds > maxChainedSessionSeconds {
-		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
+		return nil, validate.Errorf(kms.CodeValidation,
+			"The requested {DurationSeconds} exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
 	if highest := int(i.MaxSession); seconds > highest {
-		return nil, kms.Errorf(kms.CodeValidation,
-			"The requested DurationSeconds exceeds this role's maximum session duration of %d seconds.", highest)
+		return nil, validate.Errorf(kms.CodeValidation,
+			"The requested {DurationSeconds} exceeds this role's maximum session duration of %d seconds.", highest)
 	}
 	settings := i.LoginSettings()
 	if settings.TokenUses > 0 && w.login == nil {

@@ -17,8 +17,8 @@ func checkKeyStoreFields(q *kms.CreateKeyRequest) error {
 	case q.Origin == kms.OriginCloudHSM:
 		return errCloudHSM()
 	case external != (q.CustomKeyStoreID != "") || external != (q.XksKeyID != ""):
-		return kms.Errorf(kms.CodeValidation,
-			"Origin EXTERNAL_KEY_STORE, CustomKeyStoreId and XksKeyId must be specified together.")
+		return validate.Errorf(kms.CodeValidation,
+			"{Origin} EXTERNAL_KEY_STORE, {CustomKeyStoreId} and {XksKeyId} must be specified together.")
 	case !external:
 		return nil
 	case cmp.Or(q.KeySpec, kms.SymmetricDefault) != kms.SymmetricDefault:
@@ -26,8 +26,8 @@ func checkKeyStoreFields(q *kms.CreateKeyRequest) error {
 	case q.MultiRegion:
 		return kms.Errorf(kms.CodeUnsupported, "An external key store does not support multi-Region keys.")
 	case q.XksKeyID == "." || q.XksKeyID == "..":
-		return kms.Errorf(kms.CodeValidation,
-			"XksKeyId cannot be %q, because it is used as a URL path segment.", q.XksKeyID)
+		return validate.Errorf(kms.CodeValidation,
+			"{XksKeyId} cannot be %q, because it is used as a URL path segment.", q.XksKeyID)
 	}
 	return validate.Named("XksKey").CheckText("xksKeyId", q.XksKeyID)
 }

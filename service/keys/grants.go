@@ -107,8 +107,8 @@ func noteConstraints(r *gate.Request, c *kms.GrantConstraints) {
 
 func checkConstraints(c *kms.GrantConstraints) error {
 	if len(c.EncryptionContextEquals) > 0 && len(c.EncryptionContextSubset) > 0 {
-		return kms.Errorf(kms.CodeValidation,
-			"A grant can have either EncryptionContextEquals or EncryptionContextSubset, but not both.")
+		return validate.Errorf(kms.CodeValidation,
+			"A grant can have either {EncryptionContextEquals} or {EncryptionContextSubset}, but not both.")
 	}
 	for _, context := range []map[string]string{c.EncryptionContextEquals, c.EncryptionContextSubset} {
 		if err := validate.Named("ConstraintPairs").CheckLength("constraints", len(context)); err != nil {

@@ -165,9 +165,11 @@ func checkImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	}
 	switch forever := q.ExpirationModel == kms.MaterialDoesNotExpire; {
 	case !forever && q.ValidTo == nil:
-		return kms.Errorf(kms.CodeValidation, "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES")
+		return validate.Errorf(kms.CodeValidation,
+			"A {validTo} date must be set if the {ExpirationModel} is KEY_MATERIAL_EXPIRES")
 	case forever && q.ValidTo != nil:
-		return kms.Errorf(kms.CodeValidation, "The parameter ValidTo cannot be specified for a key with an expiration model of KEY_MATERIAL_DOES_NOT_EXPIRE")
+		return validate.Errorf(kms.CodeValidation, "The parameter {ValidTo} cannot be specified for a key with an "+
+			"expiration model of KEY_MATERIAL_DOES_NOT_EXPIRE")
 	case q.ImportType == kms.ImportNewMaterial && q.KeyMaterialID != "":
 		return kms.Errorf(kms.CodeValidation,
 			"A key material ID refers to previously imported material and cannot be used with NEW_KEY_MATERIAL.")
@@ -188,7 +190,7 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	if q.ValidTo != nil {
 		expires = q.ValidTo.UnixMilli()
 		if now := r.LogNow(); expires <= now || expires > now+maxMaterialDays*dayMillis {
-			return nil, kms.Errorf(kms.CodeValidation, "ValidTo must be in the future and within %d days.",
+			return nil, validate.Errorf(kms.CodeValidation, "{ValidTo} must be in the future and within %d days.",
 				maxMaterialDays)
 		}
 	}

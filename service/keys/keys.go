@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/material"
 	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // Bind registers the handlers and field parsers of the key management operations in t.
@@ -227,13 +228,15 @@ func specUsageAndOrigin(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms
 	spec, _ := name.Spec()
 	if usage == "" {
 		if name != kms.SymmetricDefault {
-			return name, usage, origin, kms.Errorf(kms.CodeValidation, "You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.")
+			return name, usage, origin, validate.Errorf(kms.CodeValidation,
+				"You must specify a {KeyUsage} value for all KMS keys except for symmetric encryption keys.")
 		}
 		usage = kms.EncryptDecrypt
 	}
 	switch {
 	case !spec.Serves(usage):
-		return name, usage, origin, kms.Errorf(kms.CodeValidation, "KeyUsage %s is not compatible with KeySpec %s", usage, name)
+		return name, usage, origin, validate.Errorf(kms.CodeValidation,
+			"{KeyUsage} %s is not compatible with {KeySpec} %s", usage, name)
 	case origin == kms.OriginExternal && !spec.Importable:
 		return name, usage, origin, kms.Errorf(kms.CodeUnsupported, "Key material of key spec %s cannot be imported.", name)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/material"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // A key that is migrated from Vault is imported one version at a time. Each version keeps the number that Vault's
@@ -33,8 +34,8 @@ func checkVaultImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 		r.NoteInt("minEncryptionVersion", q.Vault.MinEncryptionVersion)
 	}
 	if q.ValidTo != nil || q.ImportType != "" || q.KeyMaterialID != "" {
-		return kms.Errorf(kms.CodeValidation, "Key material from Vault is identified by its version and does not "+
-			"expire. Omit ValidTo, ImportType and KeyMaterialId.")
+		return validate.Errorf(kms.CodeValidation, "Key material from Vault is identified by its version and does not "+
+			"expire. Omit {ValidTo}, {ImportType} and {KeyMaterialId}.")
 	}
 	return nil
 }

@@ -63,8 +63,9 @@ func checkCreateStore(r *gate.Request, q *kms.CreateCustomKeyStoreRequest) error
 	}
 	if q.XksProxyUriEndpoint == "" || q.XksProxyUriPath == "" || q.XksProxyConnectivity == "" ||
 		q.XksProxyAuthenticationCredential == nil {
-		return kms.Errorf(kms.CodeValidation, "An external key store needs XksProxyUriEndpoint, XksProxyUriPath, "+
-			"XksProxyConnectivity and XksProxyAuthenticationCredential.")
+		return validate.Errorf(kms.CodeValidation,
+			"An external key store needs {XksProxyUriEndpoint}, {XksProxyUriPath}, "+
+				"{XksProxyConnectivity} and {XksProxyAuthenticationCredential}.")
 	}
 	return checkStoreSettings(r, settingsOf(q))
 }
@@ -286,7 +287,8 @@ func replayedStore(r *gate.Request, rs *gate.Records) (*kms.KeyStore, error) {
 
 func checkDescribeStores(_ *gate.Request, q *kms.DescribeCustomKeyStoresRequest) error {
 	if q.CustomKeyStoreID != "" && q.CustomKeyStoreName != "" {
-		return kms.Errorf(kms.CodeValidation, "Specify either CustomKeyStoreId or CustomKeyStoreName, but not both.")
+		return validate.Errorf(kms.CodeValidation,
+			"Specify either {CustomKeyStoreId} or {CustomKeyStoreName}, but not both.")
 	}
 	return nil
 }

@@ -10,4 +10,7 @@
 //
 // There are two ways to report violations. The AWS doors use Findings, which reports all violations at once, in AWS's
 // wording. Lockstep's own service uses Field.Check, which reports only the first violation and leaves out the value.
+//
+// Messages name fields as AWS does. Create any other error that names a field with Errorf, so that the REST API can
+// show its own name for the field.
 package validate

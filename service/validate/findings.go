@@ -51,11 +51,10 @@ func (f *Findings) add(value, member, must string) {
 }
 
 // Refusal returns the validation error for the named field. The parameter must completes the phrase "Member must ...",
-// as in "not be null". The error does not show the field's value.
+// as in "not be null". The error does not show the field's value. member must not be the caller's text.
 func Refusal(member, must string) error {
-	f := Findings{}
-	f.add("", member, must)
-	return f.Err()
+	return Errorf(kms.CodeValidation,
+		"1 validation error detected: Value at '{"+member+"}' failed to satisfy constraint: Member must %s", must)
 }
 
 // AddMissing records that a required field was not given.
@@ -119,7 +118,7 @@ func (s *Shape) CheckText(member, text string) error {
 		must = s.contentViolation(text)
 	}
 	if must == "" && !utf8.ValidString(text) {
-		return kms.Errorf(kms.CodeInvalidRequest, "The member %s is not valid UTF-8.", member)
+		return Errorf(kms.CodeInvalidRequest, "The member {"+member+"} is not valid UTF-8.")
 	}
 	return s.refusal(member, must)
 }
