@@ -246,6 +246,10 @@ var fieldDocs = map[string]fieldDoc{
 	"value":            {"The value of the setting.", nil},
 	"awaiting":         {"The nodes that may still act on the state from before the change.", nil},
 
+	// Members that encode adds to the response of a change
+	"awaiting_sites":   {"After a change, the sites that may still serve requests without it.", nil},
+	"skipped_versions": {"After deleting, undeleting or destroying secret versions, those that do not exist.", nil},
+
 	// Key shares and ceremonies
 	"threshold":     {"The number of key shares needed to unseal.", 3},
 	"shares":        {"The total number of key shares.", nil},

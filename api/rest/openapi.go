@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"reflect"
 	"regexp"
@@ -190,11 +191,15 @@ func (g *generator) operation(rt wire.Route) object {
 		_, needed := g.schemas[rt.Request.Name()].(object)["required"]
 		op["requestBody"] = object{"required": needed, "content": jsonContent(body)}
 	}
-	headers := object{wire.HeaderRequestID: object{"schema": object{"type": "string"},
-		"description": fieldDocs["request_id"].description}}
-	if !rt.Text {
-		headers[wire.HeaderIndex] = object{"schema": object{"type": "string"},
-			"description": "The version of the state that served the request, as EPOCH.INDEX."}
+	headers := responseHeaders(wire.HeaderIndex)
+	if rt.Text {
+		headers = responseHeaders()
+	} else if rt.Request == reflect.TypeFor[kms.SecretVersionsRequest]() {
+		headers = responseHeaders(wire.HeaderIndex, headerWarning)
+		g.addMember(rt.Answer, "skipped_versions", reflect.TypeFor[[]int]())
+	}
+	if rt.Operation != nil && rt.Operation.Revokes {
+		maps.Copy(headers, responseHeaders(wire.HeaderUnconfirmed))
 	}
 	success := object{"description": "The request succeeded.", "headers": headers}
 	switch {
@@ -207,20 +212,22 @@ func (g *generator) operation(rt wire.Route) object {
 	}
 	responses := object{strconv.Itoa(rt.Status): success,
 		"default": object{"description": "The request was refused or failed.",
+			"headers": responseHeaders(wire.HeaderIndex, "Retry-After", "WWW-Authenticate", "Allow", "Accept-Encoding"),
 			"content": jsonContent(g.ref(reflect.TypeFor[wire.ErrorBody]()))}}
 	if rt.Name == wire.Health {
 		for status, means := range map[int]string{
 			http.StatusNotImplemented:     "The cluster is not initialized.",
 			http.StatusServiceUnavailable: "The node cannot serve cryptographic operations. `reason` says why.",
 		} {
-			responses[strconv.Itoa(status)] = object{"description": means, "headers": headers, "content": success["content"]}
+			responses[strconv.Itoa(status)] = object{"description": means, "content": success["content"],
+				"headers": responseHeaders(wire.HeaderIndex, "Retry-After")}
 		}
 	}
 	if rt.Operation != nil && rt.Operation.Mutates {
 		accepted := object{"description": "The change was made, but the `timeout` of wait=all passed before every " +
 			"node had seen it. In a cluster with sites, `awaiting_sites` also lists the sites of those nodes, as " +
-			"AwaitedSite describes."}
-		g.ref(reflect.TypeFor[kms.AwaitedSite]())
+			"AwaitedSite describes.", "headers": headers}
+		g.addMember(rt.Answer, "awaiting_sites", reflect.TypeFor[[]kms.AwaitedSite]())
 		accepted["content"] = jsonContent(object{"allOf": []any{g.ref(rt.Answer), object{"type": "object", "required": []string{"awaiting"}, "properties": object{
 			"awaiting": describe(object{"type": "array", "items": object{"type": "string"}}, nil,
 				fieldDocs["awaiting"].description)}}}})
@@ -234,6 +241,36 @@ func (g *generator) operation(rt wire.Route) object {
 		op["security"] = []any{}
 	}
 	return op
+}
+
+// headerHelp describes the response headers.
+var headerHelp = map[string]string{
+	wire.HeaderRequestID: fieldDocs["request_id"].description,
+	wire.HeaderIndex:     "The version of the state that served the request, as EPOCH.INDEX.",
+	wire.HeaderUnconfirmed: "The nodes that did not confirm the change during the default wait and may still serve " +
+		"requests without it, separated by commas.",
+	headerWarning:      "A warning that the request succeeded, but may not have done what was meant.",
+	"Retry-After":      "With status 429 or 503, the number of seconds to wait before a retry.",
+	"WWW-Authenticate": "With status 401, the authentication scheme to use.",
+	"Allow":            "With status 405, the methods that the path accepts.",
+	"Accept-Encoding":  "With status 415, `identity`, because request bodies must not be compressed.",
+}
+
+// responseHeaders describes the given headers and the request ID, which every response has.
+func responseHeaders(names ...string) object {
+	all := object{}
+	for _, name := range append(names, wire.HeaderRequestID) {
+		all[name] = object{"schema": object{"type": "string"}, "description": headerHelp[name]}
+	}
+	return all
+}
+
+// addMember adds an optional member that encode appends to a response. It goes into the response's own schema, even a
+// shared one, because a wrapper would rename the types of generated clients.
+func (g *generator) addMember(answer reflect.Type, name string, t reflect.Type) {
+	g.ref(answer)
+	properties := g.schemas[answer.Name()].(object)["properties"].(object)
+	properties[name] = describe(g.schema(t), nil, fieldDocs[name].description)
 }
 
 func (g *generator) parameters(rt wire.Route) (params []any) {

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/rest/resttest"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
@@ -267,4 +270,49 @@ func TestOpenAPIListParameter(t *testing.T) {
 		}
 	}
 	t.Error("grant_tokens is not declared as a list with commas")
+}
+
+// The headers and members that only some responses have are described on every route that can send them.
+func TestOpenAPIHasOccasionalHeadersAndMembers(t *testing.T) {
+	d := resttest.Parse(t, openAPI("test"))
+	service := &fake{}
+	h := handler(service, Config{})
+	check := func(rt wire.Route, method string, status int, headers ...string) {
+		t.Helper()
+		w := send(h, method, pathVariable.ReplaceAllString(rt.Path, "a"), "{}", headers...)
+		wrong := d.CheckResponse(d.Operation(t, rt.Method, rt.Path), w.Code, w.Header(), w.Body.Bytes())
+		// The fake's responses are empty, so only what is undescribed counts.
+		wrong = slices.DeleteFunc(wrong, func(s string) bool { return !strings.Contains(s, "not described") })
+		if w.Code != status || len(wrong) > 0 {
+			t.Errorf("%s: status %d, want %d: %q", rt.Name, w.Code, status, wrong)
+		}
+	}
+
+	for _, rt := range wire.Routes() {
+		if rt.Operation == nil {
+			continue
+		}
+		check(rt, "PATCH", 405)
+		check(rt, rt.Method, 415, "Content-Encoding", "gzip")
+		for _, code := range []kms.Code{kms.CodeUnauthenticated, kms.CodeThrottled, kms.CodeSealed} {
+			service.result, service.err = nil, kms.Errorf(code, "No.")
+			check(rt, rt.Method, door.Status(code))
+		}
+		if !rt.Operation.Mutates {
+			continue
+		}
+
+		result := &gate.Result{Answer: reflect.New(rt.Answer).Interface()}
+		service.result, service.err = result, nil
+		if rt.Operation.Revokes {
+			result.Unconfirmed, result.AwaitingSites = []string{"n2"}, []kms.AwaitedSite{{}}
+		}
+		if rt.Request == reflect.TypeFor[kms.SecretVersionsRequest]() {
+			result.SkippedVersions, result.Warning = []int{7}, "Nothing was changed."
+		}
+		check(rt, rt.Method, rt.Status)
+
+		result.Awaiting, result.AwaitingSites = []string{"n2"}, []kms.AwaitedSite{{}}
+		check(rt, rt.Method, 202)
+	}
 }

@@ -65,6 +65,13 @@ func (d *Document) Operation(t testing.TB, method, path string) Operation {
 	return op
 }
 
+var (
+	// alwaysSent lists the headers that a response must have if the document describes them.
+	alwaysSent = []string{"X-Request-Id", "Lockstep-Index"}
+	// transportHeaders lists the headers that HTTP libraries handle, and that the document leaves out.
+	transportHeaders = []string{"Cache-Control", "Connection", "Content-Length", "Content-Type", "Date"}
+)
+
 // CheckResponse returns the ways in which a response differs from the document.
 func (d *Document) CheckResponse(op Operation, status int, header http.Header, body []byte) []string {
 	r, ok := op.Responses[strconv.Itoa(status)]
@@ -73,9 +80,16 @@ func (d *Document) CheckResponse(op Operation, status int, header http.Header, b
 			return []string{fmt.Sprintf("the status %d is not described", status)}
 		}
 	}
+	undescribed := header.Clone()
 	for name := range r.Headers {
-		if header.Get(name) == "" {
+		if header.Get(name) == "" && slices.Contains(alwaysSent, name) {
 			return []string{"the header " + name + " is missing"}
+		}
+		undescribed.Del(name)
+	}
+	for name := range undescribed {
+		if !slices.Contains(transportHeaders, name) {
+			return []string{"the header " + name + " is not described"}
 		}
 	}
 	kind, _, _ := strings.Cut(header.Get("Content-Type"), ";")
