@@ -69,7 +69,7 @@ var (
 	// alwaysSent lists the headers that a response must have if the document describes them.
 	alwaysSent = []string{"X-Request-Id", "Lockstep-Index"}
 	// transportHeaders lists the headers that HTTP libraries handle, and that the document leaves out.
-	transportHeaders = []string{"Cache-Control", "Connection", "Content-Length", "Content-Type", "Date"}
+	transportHeaders = []string{"Cache-Control", "Connection", "Content-Length", "Content-Type", "Date", "Vary"}
 )
 
 // CheckResponse returns the ways in which a response differs from the document.
