@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -15,7 +14,7 @@ type federated struct{ subject, issuer string }
 // federatedNamed returns the identities of the caller's account that have signed in with a subject, an email address
 // or a user name. Only a subject is case-sensitive.
 func (r *Resolver) federatedNamed(name string) (all []federated, complete bool, err error) {
-	recorded := strings.ToLower(text.SessionName(strings.ToLower(name))) // as in auth.Origin.Name
+	recorded := strings.ToLower(kms.SessionName(strings.ToLower(name))) // as in auth.Origin.Name
 	if all, complete, err = r.appendFederated(nil, name, name); err != nil || recorded == name {
 		return all, complete, err
 	}

@@ -4,7 +4,6 @@ import (
 	"path"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -118,4 +117,4 @@ func (r *Resolver) existing(name string, nouns ...string) (arns []string, hidden
 func IsAccount(typed string) bool { return len(typed) == 12 && strings.Trim(typed, "0123456789") == "" }
 
 // isName reports whether a user or role can have a name. They have the alphabet of sessions, and may be shorter.
-func isName(typed string) bool { return len(typed) == 1 || text.SessionName(typed) == typed }
+func isName(typed string) bool { return len(typed) == 1 || kms.SessionName(typed) == typed }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/internal/listing"
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -135,7 +134,7 @@ func (r *Resolver) recordedPrincipal(q *kms.LookupEventsRequest) (err error) {
 	// A search by a session's name reads every record. So that a slip does not start one, the name must be a mail
 	// address or occur in the first page.
 	q.Principal = ""
-	q.UserName = text.SessionName(typed)
+	q.UserName = kms.SessionName(typed)
 	if strings.Contains(typed, "@") && name == typed {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc"
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -132,9 +131,9 @@ func (l *oidcLogins) allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*
 func consoleSessionName(c *oidc.Claims) string {
 	names := slices.Concat(c.Strings["email"], c.Strings["preferred_username"], []string{c.Subject})
 	for _, name := range names {
-		if text.SessionName(name) == name {
+		if kms.SessionName(name) == name {
 			return name
 		}
 	}
-	return text.SessionName(cmp.Or(names...))
+	return kms.SessionName(cmp.Or(names...))
 }

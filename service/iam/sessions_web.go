@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm/level"
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -47,7 +46,7 @@ func originName(c *oidc.Claims) string {
 	if name == "" {
 		return ""
 	}
-	return strings.ToLower(text.SessionName(strings.ToLower(name)))
+	return strings.ToLower(kms.SessionName(strings.ToLower(name)))
 }
 
 // setWebIdentity makes a subject of the provider the caller. The parameter person is from originName.

@@ -1,4 +1,4 @@
-package text
+package kms
 
 import (
 	"crypto/sha256"
@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// SessionName turns a person's name into that of a session, which has 2 to 64 letters, digits or _+=,.@- as at AWS.
-// Any other byte becomes =XX, and a hash ends a name that is too long or too short, so that people stay apart.
+// SessionName turns the name of a person or a host into a role session name, which has 2 to 64 letters, digits or
+// _+=,.@- as at AWS. Any other byte becomes =XX, and a hash ends a name that is too long or too short, so that
+// different names stay apart.
 func SessionName(person string) string {
 	var b strings.Builder
 	for _, c := range []byte(person) {

@@ -1,4 +1,4 @@
-package text
+package kms
 
 import (
 	"regexp"
