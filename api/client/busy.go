@@ -57,9 +57,3 @@ func (b *busyNodes) refusal() error {
 	defer b.mu.Unlock()
 	return b.last
 }
-
-// leavesDoubt is like mayHaveApplied, but includes the 503 responses that can follow a change.
-func leavesDoubt(err error) bool {
-	e, answered := errors.AsType[*Error](err)
-	return mayHaveApplied(err) || (answered && (e.RequestID == "" || e.Err.Code == kms.CodeAuditBlocked))
-}

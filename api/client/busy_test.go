@@ -137,7 +137,7 @@ func TestBusyNodes(t *testing.T) {
 		{"unrecorded change", writes, "busy1,audit_blocked", 0, never, "a@0s a@1s audit_blocked@1s"},
 		{"unrecorded before", writes, "audit_blocked,busy1", 0, never, "a@0s a@100ms audit_blocked@100ms"},
 		{"unrecorded elsewhere", writes, "busy1 audit_blocked", 2, never, "a@0s b@0s audit_blocked@0s"},
-		{"proxy's error", writes, "busy1,proxy", 0, never, "a@0s a@1s unavailable@1s"},
+		{"proxy's error", writes, "busy1,proxy", 0, never, "a@0s a@1s outcome_unknown@1s"},
 		{"read times out", []call{read}, "busy1 hang", 0, time.Second / 2, "a@0s b@0s throttled@500ms"},
 		{"hedge waits", []call{read}, "busy1,ok hang", 0, never, "a@0s b@0s a@1s ok@1s"},
 		{"never sent twice", []call{unseal}, "busy1 ok", 0, never, "a@0s throttled@0s"},

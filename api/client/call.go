@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,7 +41,8 @@ type target struct {
 	firstAddrOnly bool // use only the first address
 	retry         retryPolicy
 	bySite        bool // prefer the nodes of Config.Site
-	isChange      bool
+	isChange      bool // has an idempotency key
+	writes        bool // a change, or a system route such as init
 	aboutNode     bool // begin at the first address, even if that node was left behind
 	once          bool // try no node twice
 	hedged        bool // may run at several nodes at once
@@ -80,6 +81,7 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 	t := targetOf(rt, request)
 	t.bySite = rt.Operation != nil && !t.firstAddrOnly // The shares of an unseal must all reach the same node.
 	t.isChange = rt.Operation != nil && rt.Operation.Mutates
+	t.writes = t.isChange || (rt.Operation == nil && rt.Method != http.MethodGet)
 	isRead := t.bySite && !t.isChange
 	t.slow = isRead && isSlowByNature(rt.Operation, request)
 	t.hedged = isRead && !t.slow
@@ -98,7 +100,7 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 		}
 		return c.attempt(ctx, n, send, o, o.answer)
 	}
-	return c.withSession(ctx, send, o, func() error { return c.tryNodes(ctx, t, o, ask) })
+	return c.withSession(ctx, send, func() error { return c.tryNodes(ctx, t, o, ask) })
 }
 
 // preparedRequest is an encoded request that can be sent to any address.
@@ -244,7 +246,7 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 	failed := make([]error, len(c.nodes)) // the last error from each node
 	busy := &busyNodes{client: c, readyAt: map[*node]time.Time{}}
 	ask = busy.pace(ask)
-	o.meta.Attempts, o.busyAttempts = 0, 0
+	o.meta.Attempts = 0
 	c.routing.charge(-1, maxDebt)
 	for i, asked := 0, 0; i < attempts; i++ {
 		at := i % len(order)
@@ -290,21 +292,25 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 		if ranked {
 			c.ranking.noteFailure(n, err)
 		}
+		if t.writes && responseLost(err) {
+			err = markUnknown(err)
+		}
 		behind := ranked && kms.CodeOf(err) == kms.CodeIndexNotReached
 		// A node throttles a retry before it looks the write up, so that does not settle an earlier attempt.
 		unsettled := t.isChange && kms.CodeOf(err) == kms.CodeThrottled && slices.ContainsFunc(failed, mayHaveApplied)
 		if !behind && !unsettled && !mayRetry(err, t.retry) {
+			if t.writes && hidesOutcome(err) && !mayHaveApplied(err) && slices.ContainsFunc(failed, leavesDoubt) {
+				return markUnknown(err)
+			}
 			return err
 		}
 		// If an earlier attempt on this node may have applied the write, keep that attempt's error. The caller must
 		// learn that the write may have happened, even if the retry was rejected.
 		inDoubt := mayHaveApplied(failed[n.index]) || (isBusy(err) && leavesDoubt(failed[n.index]))
-		if o.idempotencyKey == "" || !inDoubt {
+		if !t.writes || !inDoubt {
 			failed[n.index] = err
 		}
-		if isBusy(err) {
-			o.busyAttempts++
-		} else {
+		if !isBusy(err) {
 			pauseFor = err
 		}
 		// A wait for a site can outlast the idempotency key, and a retry would then make the change a second time.
@@ -317,20 +323,13 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 	if refusal := busy.refusal(); refusal != nil && (t.hedged || t.slow || !slices.ContainsFunc(failed, leavesDoubt)) {
 		return refusal
 	}
-	return c.combineErrors(failed, t.isChange)
+	return c.combineErrors(failed)
 }
 
-var errMaybeApplied error = kms.Errorf(kms.CodeOutcomeUnknown, "The change may have been applied.")
-
 // combineErrors returns the error to report after all attempts have failed.
-func (c *Client) combineErrors(failed []error, isChange bool) error {
+func (c *Client) combineErrors(failed []error) error {
 	var u Unanswered
-	isResponse := func(err error) bool { return errors.As(err, new(*Error)) }
 	for i, err := range failed {
-		// Otherwise the code of another node's refusal would say that nothing was changed.
-		if isChange && !isResponse(err) && mayHaveApplied(err) && slices.ContainsFunc(failed, isResponse) {
-			err = fmt.Errorf("%w: %w", err, errMaybeApplied)
-		}
 		if err != nil {
 			u.Nodes = append(u.Nodes, NodeError{Addr: c.nodes[i].baseURL, Err: err})
 		}
@@ -395,20 +394,6 @@ func mayRetry(err error, again retryPolicy) bool {
 	}
 }
 
-// mayHaveApplied reports whether a write that failed with err may still have taken effect.
-func mayHaveApplied(err error) bool {
-	if e, answered := errors.AsType[*Error](err); answered {
-		return e.Err.Code.Class() == kms.ClassUnknown
-	}
-	return err != nil && !neverSent(err)
-}
-
-// neverSent reports whether err means that no node has got the request, as after a failure to connect.
-func neverSent(err error) bool {
-	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || errors.As(err, new(*leftBehindError))
-}
-
 // attempt sends p to one node and decodes the response.
 func (c *Client) attempt(ctx context.Context, n *node, p *preparedRequest, o *options, answer any) error {
 	return c.exchange(ctx, n, p, o, func(r *http.Response, body []byte) error {
@@ -462,12 +447,14 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 	take func(*http.Response) error) error {
 	q, err := http.NewRequestWithContext(ctx, p.method, n.baseURL+p.path, bytes.NewReader(p.body))
 	if err != nil {
-		return fmt.Errorf("client: %w", err)
+		return markUnsent(fmt.Errorf("client: %w", err))
 	}
 	q.Header = p.header.Clone()
 	if o.ifNewest {
-		if err := c.addIfNewest(q, n); err != nil {
+		if err := c.addIfNewest(q, n); errors.As(err, new(*Error)) {
 			return err
+		} else if err != nil {
+			return markUnsent(err)
 		}
 	}
 	if p.replayable {
@@ -476,9 +463,9 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 	} else if o.idempotencyKey == "" && p.method != http.MethodGet {
 		q.GetBody = nil // Prevent net/http from resending the request by itself.
 	}
-	r, err := c.cfg.HTTP.Do(q)
+	r, err := c.do(q, n, p.replayable)
 	if err != nil {
-		return n.nameProxy(err)
+		return err
 	}
 	defer r.Body.Close()
 	o.meta.Index, o.meta.RequestID = r.Header.Get(wire.HeaderIndex), r.Header.Get(wire.HeaderRequestID)
@@ -509,12 +496,18 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 	return nil
 }
 
+// These refusals have no codes of their own. Released nodes send these words, so they never change.
+var (
+	checkAndSetLost    = regexp.MustCompile(`^The newest version of .+ is \d+, not \d+; nothing was written`)
+	checkAndSetMissing = regexp.MustCompile(`^(Writing to .+ requires|A write of .+ needs) the check-and-set parameter`)
+)
+
 // responseError converts an unsuccessful response to an *Error. A response that did not come from a node, such as a
 // proxy's error page, is reported as unavailable if its status is 5xx, and as an invalid request otherwise.
 func responseError(n *node, r *http.Response, body []byte) error {
 	var in wire.ErrorBody
 	if err := json.Unmarshal(body, &in); err != nil || in.Error.Code == "" {
-		in.Error = wire.ErrorDetail{Code: kms.CodeUnavailable, Reason: "not_a_node",
+		in.Error = wire.ErrorDetail{Code: kms.CodeUnavailable, Reason: reasonNotANode,
 			Message: fmt.Sprintf("%s returned %s, which is not a Lockstep response%s.", n.baseURL, r.Status,
 				n.proxyNote())}
 		if r.StatusCode < 500 {
@@ -526,6 +519,12 @@ func responseError(n *node, r *http.Response, body []byte) error {
 	}
 	e := kms.Errorf(in.Error.Code, "%s", in.Error.Message)
 	e.Reason = in.Error.Reason
+	switch {
+	case e.Code == kms.CodeInvalidState && checkAndSetLost.MatchString(e.Message):
+		e = e.WithCause(kms.ErrCheckAndSet)
+	case e.Code == kms.CodeValidation && checkAndSetMissing.MatchString(e.Message):
+		e = e.WithCause(kms.ErrCheckAndSetRequired)
+	}
 	if s, err := strconv.Atoi(r.Header.Get("Retry-After")); err == nil && s > 0 {
 		e.RetryAfter = time.Duration(s) * time.Second
 	}

@@ -3,13 +3,16 @@
 // Call [FromEnv], or [New] with the addresses of all nodes and an access key. Then call the method of an operation,
 // such as [Client.CreateKey], [Client.Encrypt], [Client.Decrypt] or [Client.GenerateDataKey], with a request from
 // package [kms]. Options such as [WaitAll] and [IdempotencyKey] follow the request, and [kms.CodeOf] returns the code
-// of an error.
+// of an error. [Client.Signer] and [Client.AEAD] make a key usable by crypto/tls, crypto/x509 and Tink.
 //
 // # Failover and retries
 //
 // The client tries the next address when a node cannot serve. It repeats a request only when that is safe: the request
 // was never sent, only reads or computes, or has an idempotency key. The client adds such a key to writes itself. It
 // never sends init, unseal or cancel twice.
+//
+// If a write was sent but its result did not arrive, the error has the code [kms.CodeOutcomeUnknown]. This includes a
+// proxy's 502 or 504. To repeat such a write safely, give each of its calls the same [IdempotencyKey].
 //
 // After a 429 with the reason [kms.ReasonBusy], the client tries the next address at once. It asks the busy node again
 // only after its Retry-After, and only if that is shorter than [Config.Timeout] and ends before the deadline. If no
@@ -90,8 +93,19 @@ type Config struct {
 	OnLeftBehind func(addrs []string)
 	// Session, if set, returns the session token for each call that needs an identity. It may log in with
 	// c.AssumeRoleWithWebIdentity, and should cache the token. If a node rejects a token, Session is called once more,
-	// with that token in rejected. It must be safe for concurrent use.
+	// with that token in rejected. It must be safe for concurrent use. See [TokenFile.Session].
 	Session func(ctx context.Context, c *Client, rejected string) (string, error)
+}
+
+// Format implements fmt.Formatter. It prints the fields, with SecretAccessKey and SessionToken redacted.
+func (c Config) Format(f fmt.State, _ rune) {
+	type config Config // without this method
+	for _, secret := range []*string{&c.SecretAccessKey, &c.SessionToken} {
+		if *secret != "" {
+			*secret = kms.SensitiveString(*secret).String()
+		}
+	}
+	fmt.Fprintf(f, fmt.FormatString(f, 'v'), config(c)) // Other verbs would print the private keys in TLS.
 }
 
 // Client calls one cluster. It is safe for concurrent use.
@@ -103,6 +117,9 @@ type Client struct {
 	ranking *ranking                // nil without Config.Site, or with a single address
 	seen    *sightings
 }
+
+// Format implements fmt.Formatter. It prints the configuration, as [Config.Format] does.
+func (c Client) Format(f fmt.State, verb rune) { c.cfg.Format(f, verb) }
 
 // node is one of the configured addresses.
 type node struct {
@@ -155,19 +172,17 @@ func (u *Unanswered) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the nodes' errors, the most informative first. First come responses that say that the write may have
+// Unwrap returns the nodes' errors, the most informative first. First come those that say that the write may have
 // been applied, because a rejection by another node does not rule that out. Then come the other error responses, and
 // last the transport errors, which have no error code.
 func (u *Unanswered) Unwrap() []error {
 	var answered, busy, silent []error
 	for _, n := range u.Nodes {
 		switch {
-		case errors.Is(n.Err, errMaybeApplied):
+		case kms.CodeOf(n.Err) == kms.CodeOutcomeUnknown:
 			answered = append([]error{n.Err}, answered...)
 		case !errors.As(n.Err, new(*Error)):
 			silent = append(silent, n.Err)
-		case mayHaveApplied(n.Err):
-			answered = append([]error{n.Err}, answered...)
 		case isBusy(n.Err): // It says that nothing was changed, which another node's error may not.
 			busy = append(busy, n.Err)
 		default:
@@ -260,7 +275,6 @@ type Meta struct {
 
 // options holds the options of one call.
 type options struct {
-	busyAttempts   int // those of meta.Attempts that a busy node refused
 	idempotencyKey string
 	minIndex       string
 	wait           string

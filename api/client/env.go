@@ -19,12 +19,13 @@ import (
 //	LOCKSTEP_SESSION_TOKEN                              a session
 //	LOCKSTEP_ACCESS_KEY_ID, LOCKSTEP_SECRET_ACCESS_KEY  an access key
 //	LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY           PEM files of a client certificate and its key
+//	LOCKSTEP_ROLE, LOCKSTEP_WEB_IDENTITY_TOKEN_FILE     a role, and an OIDC token to log in with; see [TokenFile]
 //	LOCKSTEP_ACCOUNT, LOCKSTEP_REGION, LOCKSTEP_SITE    see [Config]
 //
-// One of the three credentials is required, and the first that is set identifies the caller.
+// One of the four credentials is required, and the first that is set identifies the caller.
 //
-// Unlike the command, FromEnv uses no profiles, saved logins or token files. It fails if LOCKSTEP_PROFILE is set, or if
-// LOCKSTEP_ROLE is the only identity. To log in with a token file, call [New] with [Config.Session].
+// Unlike the command, FromEnv uses no profiles or saved logins, and fails if LOCKSTEP_PROFILE is set. A program under
+// 'lockstep run' inherits credentials only with --keep-credentials.
 func FromEnv() (*Client, error) {
 	if os.Getenv("LOCKSTEP_PROFILE") != "" {
 		return nil, errors.New("client: LOCKSTEP_PROFILE is set, but only the lockstep command reads profiles: " +
@@ -52,14 +53,16 @@ func FromEnv() (*Client, error) {
 		return nil, errors.New("client: set LOCKSTEP_ADDR to the nodes' URLs, separated by commas, " +
 			"such as https://kms1.example.com:8200")
 	}
-	if err := checkEnvIdentity(cfg); err != nil {
+	if err := identityFromEnv(&c.cfg); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-func checkEnvIdentity(cfg Config) error {
+// identityFromEnv checks that cfg has an identity, or gives it that of the token file.
+func identityFromEnv(cfg *Config) error {
 	const accessKey = "LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY"
+	file := TokenFile{Path: os.Getenv(tokenFileVariable), Role: os.Getenv(roleVariable), Account: cfg.Account}
 	switch {
 	case cfg.SessionToken != "":
 		return nil
@@ -67,11 +70,15 @@ func checkEnvIdentity(cfg Config) error {
 		return errors.New("client: the access key is incomplete: set both " + accessKey)
 	case cfg.AccessKeyID != "" || len(cfg.TLS.Certificates) > 0:
 		return nil
-	case os.Getenv("LOCKSTEP_ROLE") != "" || os.Getenv("LOCKSTEP_WEB_IDENTITY_TOKEN_FILE") != "":
-		return errors.New("client: only the lockstep command logs in with LOCKSTEP_ROLE and " +
-			"LOCKSTEP_WEB_IDENTITY_TOKEN_FILE: use Config.Session, or set " + accessKey)
+	case file.Role == "" && file.Path == "":
+		return errors.New("client: no credentials are set: set " + accessKey + ", or " + roleVariable + " and " +
+			tokenFileVariable + "; under 'lockstep run', add --keep-credentials")
 	}
-	return errors.New("client: no credentials are set: set " + accessKey)
+	if err := file.check(); err != nil {
+		return fmt.Errorf("client: %w", err)
+	}
+	cfg.Session = file.Session()
+	return nil
 }
 
 func tlsFromEnv() (*tls.Config, error) {

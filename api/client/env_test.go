@@ -70,6 +70,7 @@ func TestFromEnv(t *testing.T) {
 		{"Bearer token|0||", []string{id, secret, "SESSION_TOKEN=token"}},
 		{"Bearer token|0||", []string{"SESSION_TOKEN=token"}},
 		{"|1|111122223333|", []string{cert, key, "ACCOUNT=111122223333"}},
+		{"|1||", []string{cert, key, "ROLE=unused", "WEB_IDENTITY_TOKEN_FILE=unused"}},
 		{"", []string{id, secret, "CACERT="}},
 		{"", []string{id, secret, "CACERT=" + fileWith(t, ca.CertPEM())}},
 	} {
@@ -125,6 +126,8 @@ func TestFromEnvRefuses(t *testing.T) {
 		{"ACCESS_KEY_ID", []string{"ACCESS_KEY_ID=", "SECRET_ACCESS_KEY="}},
 		{"ROLE", []string{"ACCESS_KEY_ID=", "SECRET_ACCESS_KEY=", "ROLE=shop"}},
 		{"ROLE", []string{"ACCESS_KEY_ID=", "SECRET_ACCESS_KEY=", "WEB_IDENTITY_TOKEN_FILE=" + hidden}},
+		{"WEB_IDENTITY_TOKEN_FILE", []string{"ACCESS_KEY_ID=", "SECRET_ACCESS_KEY=", "ROLE=shop",
+			"WEB_IDENTITY_TOKEN_FILE=eyJ." + hidden + ".x"}},
 		{"CACERT", []string{"CACERT=" + hidden}},
 		{"CACERT", []string{"CACERT=" + junk}},
 		{"CACERT", []string{"CACERT=" + empty}},

@@ -38,6 +38,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	fmt.Println(string(decrypted.Plaintext)) // Without the conversion, a plaintext prints as [redacted].
+	// Output: three apples
 }
 
 // The client tries the next address when a node cannot serve. Two test servers stand in for the nodes here.
@@ -96,22 +97,34 @@ func ExampleError() {
 
 // With WaitAll, no node uses the key after the call has returned.
 func ExampleWaitAll() {
-	var c *client.Client // See the package example for how to create a client.
-
-	_, err := c.DisableKey(context.Background(), &kms.KeyRequest{KeyID: "alias/orders"}, client.WaitAll(0))
+	c, err := client.FromEnv()
 	if err != nil {
 		log.Fatal(err)
 	}
+	ctx := context.Background()
+	if _, err := c.DisableKey(ctx, &kms.KeyRequest{KeyID: "alias/retired"}, client.WaitAll(0)); err != nil {
+		log.Fatal(err)
+	}
+	_, err = c.Encrypt(ctx, &kms.EncryptRequest{KeyID: "alias/retired", Plaintext: []byte("hello")})
+	fmt.Println(kms.CodeOf(err))
+	// Output: key_disabled
 }
 
 // A program that is run again within ten minutes gets the key of its first run, and creates no second key.
 func ExampleIdempotencyKey() {
-	var c *client.Client // See the package example for how to create a client.
-
-	request := &kms.CreateKeyRequest{Description: "tenant 42"}
-	created, err := c.CreateKey(context.Background(), request, client.IdempotencyKey("create-tenant-42"))
+	c, err := client.FromEnv()
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(created.Key.KeyID)
+	run := func() string {
+		request := &kms.CreateKeyRequest{Description: "tenant 42"}
+		created, err := c.CreateKey(context.Background(), request, client.IdempotencyKey("create-tenant-42"))
+		if err != nil {
+			log.Fatal(err)
+		}
+		return created.Key.KeyID
+	}
+	first, second := run(), run()
+	fmt.Println(first == second)
+	// Output: true
 }

@@ -75,7 +75,7 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 		})
 	}
 	t := target{retry: retryAlways, bySite: true}
-	return c.withSession(ctx, send, o, func() error { return c.tryNodes(ctx, t, o, ask) })
+	return c.withSession(ctx, send, func() error { return c.tryNodes(ctx, t, o, ask) })
 }
 
 // getSystem sends an unauthenticated GET for a system route to a node, and passes the response to the callback.

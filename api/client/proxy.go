@@ -31,7 +31,10 @@ func (n *node) proxyNote() string {
 // nameProxy adds the proxy to an error of net/http, which reports a proxy's refusal as a bare "Forbidden".
 func (n *node) nameProxy(err error) error {
 	e, ok := err.(*url.Error)
-	if note := n.proxyNote(); ok && note != "" && !errors.Is(err, context.Canceled) {
+	if !ok {
+		return err
+	}
+	if note := n.proxyNote(); note != "" && !errors.Is(err, context.Canceled) {
 		return &url.Error{Op: e.Op, URL: e.URL, Err: proxiedError{e, note}}
 	}
 	return err

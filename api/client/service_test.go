@@ -20,7 +20,7 @@ import (
 )
 
 // front serves a node's real service through the real door.
-func front(t *testing.T, n *servicetest.Node, wrap func(http.Handler) http.Handler) string {
+func front(t testing.TB, n *servicetest.Node, wrap func(http.Handler) http.Handler) string {
 	d := door.New(door.Config{})
 	r := d.Router()
 	rest.New(rest.Config{Service: n.Service, Door: d}).Mount(r)

@@ -39,7 +39,7 @@ func (c *Client) explainWait(ctx context.Context, n *node) (done bool) {
 	o := applyOptions(nil)
 	send, err := c.prepare(c.routes[kms.OpListSites.Name][0], nil, o)
 	if err == nil {
-		err = c.withSession(ctx, send, o, func() error { return c.attempt(ctx, n, send, o, &answer) })
+		err = c.withSession(ctx, send, func() error { return c.attempt(ctx, n, send, o, &answer) })
 	}
 	var away []kms.AwaitedSite
 	for _, s := range answer.Sites {

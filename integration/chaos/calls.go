@@ -51,7 +51,7 @@ func (r *run) pickHealthyNode(rng *mathrand.Rand) *node {
 
 // codeOf returns the code of a node's error response, or "".
 func codeOf(err error) kms.Code {
-	if e, ok := errors.AsType[*kms.Error](err); ok {
+	if e, ok := errors.AsType[*kms.Error](err); ok && e.Reason != "response_lost" { // The client adds that one.
 		return e.Code
 	}
 	return ""

@@ -3,25 +3,8 @@ package cli
 import (
 	"os"
 	"slices"
-	"sync"
 	"testing"
-	"time"
-
-	"github.com/lockstep-kms/lockstep/kms"
 )
-
-func TestWebSessionIsReplacedBeforeItExpires(t *testing.T) {
-	env := map[string]string{roleVariable: "arn:r", "LOCKSTEP_ADDR": "a"}
-	a := &App{Streams: Streams{Env: func(name string) string { return env[name] }}, webSessions: new(sync.Map)}
-	for left, want := range map[time.Duration]string{time.Hour: "cached", 50 * time.Second: ""} {
-		a.webSessions.Store([...]string{"arn:r", "", "a"},
-			&kms.SessionAnswer{SessionToken: "cached", Expiration: time.Now().Add(left)})
-		// A new login fails, because there is no token file.
-		if got, _ := a.webSession(Identity{Source: roleVariable})(t.Context(), nil, ""); got != want {
-			t.Errorf("with %s left, the token is %q", left, got)
-		}
-	}
-}
 
 func TestOnlyTheSameClientKeyIsWithheld(t *testing.T) {
 	env := map[string]string{keyVariable: "own", "VAULT_CLIENT_KEY": "own", "BAO_CLIENT_KEY": "other"}
