@@ -84,6 +84,24 @@ func TestRunWithholdsCredentials(t *testing.T) {
 	}
 }
 
+func TestRunKeepsCredentials(t *testing.T) {
+	root := newRoot(t)
+	root.does("secret put kv/a A=1")
+	const run = " lockstep run --secret kv/a --keep-credentials -- "
+	out := root.inShell("sh", "LOCKSTEP_UNSEAL_SHARES=s LOCKSTEP_INIT_TOKEN=t LOCKSTEP_ROLE=r "+
+		"VAULT_TOKEN=i.$LOCKSTEP_SECRET_ACCESS_KEY"+run+"env | grep -oE '^(LOCKSTEP|VAULT)[^=]*' | sort | xargs")
+	if out != "LOCKSTEP_ACCESS_KEY_ID LOCKSTEP_ADDR LOCKSTEP_ROLE LOCKSTEP_SECRET_ACCESS_KEY VAULT_TOKEN\n" {
+		t.Errorf("the program inherits %s", out)
+	}
+
+	out = root.inShell("sh", `umask 077; env | grep ^LOCKSTEP >key; echo "addr: $LOCKSTEP_ADDR" >profile.yaml
+		echo "credentials: key" >>profile.yaml; unset LOCKSTEP_ACCESS_KEY_ID LOCKSTEP_SECRET_ACCESS_KEY
+		lockstep run --profile ./profile.yaml --secret kv/a --keep-credentials -- echo started`)
+	if !strings.Contains(out, "passes on only variables") || !strings.HasSuffix(out, "started\n") {
+		t.Errorf("with a profile: %s", out)
+	}
+}
+
 func arbitraryValue(r *rand.Rand) string {
 	pieces := []string{"'", `"`, `\`, "\n", "\r\n", " ", " #", "$HOME", "${A}", "$(echo x)", "`echo x`", `'\''`, `\n`,
 		"\\\n", "~", "*", "!", "=", "\ufeff", "\u2028", "\x01", "\x7f", "\u0081", "\nexport A=b"}

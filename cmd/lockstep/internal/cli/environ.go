@@ -11,6 +11,22 @@ import (
 var publicVariables = []string{"LOCKSTEP_ADDR", "LOCKSTEP_CACERT", "LOCKSTEP_REGION", "LOCKSTEP_SITE",
 	"LOCKSTEP_ACCOUNT"}
 
+// identityVariables select the caller's identity. Key shares and the init token are not among them.
+var identityVariables = []string{idVariable, secretVariable, tokenVariable, certVariable, keyVariable, roleVariable,
+	tokenFileVariable, "LOCKSTEP_PROFILE"}
+
+// KeepingCredentials is like WithoutCredentials, but keeps the caller's credentials.
+func KeepingCredentials(environ []string) []string {
+	return slices.DeleteFunc(environ, func(entry string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(entry), "=")
+		return isWithheld(name) && !slices.Contains(identityVariables, name)
+	})
+}
+
+func isWithheld(name string) bool {
+	return strings.HasPrefix(name, "LOCKSTEP_") && !slices.Contains(publicVariables, name)
+}
+
 // WithoutCredentials removes the command's credentials from a list of NAME=VALUE entries. It keeps the variables of AWS
 // and Vault clients unless they hold the same credentials, because a program may need them for other services.
 func (a *App) WithoutCredentials(environ []string) []string {
@@ -30,12 +46,12 @@ func (a *App) WithoutCredentials(environ []string) []string {
 		case "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN":
 			return holdsSecret("AWS_SECRET_ACCESS_KEY") || holdsSecret("AWS_SESSION_TOKEN")
 		case "AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE":
-			return a.Env("AWS_ROLE_ARN") == a.roleARN()
+			return a.Env("AWS_ROLE_ARN") == a.tokenFile().RoleARN()
 		case "VAULT_TOKEN", "BAO_TOKEN":
 			return holdsSecret(name)
 		case "VAULT_CLIENT_CERT", "VAULT_CLIENT_KEY", "BAO_CLIENT_CERT", "BAO_CLIENT_KEY":
 			return keyFile != "" && a.Env(strings.Replace(name, "CERT", "KEY", 1)) == keyFile
 		}
-		return strings.HasPrefix(name, "LOCKSTEP_") && !slices.Contains(publicVariables, name)
+		return isWithheld(name)
 	})
 }

@@ -32,14 +32,18 @@ shell, such as LD_PRELOAD and PATH, are rejected.
 
 Of the LOCKSTEP_* variables, the program inherits only ADDR, CACERT, REGION,
 SITE and ACCOUNT. AWS and Vault variables are inherited, unless they contain the
-credentials that 'lockstep run' itself uses.
+credentials that 'lockstep run' itself uses. If the program calls Lockstep too,
+add --keep-credentials. It then also inherits all variables with credentials,
+but not key shares or the init token.
 
 The program receives signals directly, and its exit status is returned. The
 status is 127 if the program is not found, and 126 if it cannot be started.`,
 		Example: `  lockstep run --secret kv/shop/env -- ./shop
-  lockstep run --secret kv/shop/env --secret kv/shop/db -- ./shop --port 8080`}
+  lockstep run --secret kv/shop/env --secret kv/shop/db -- ./shop --port 8080
+  lockstep run --secret kv/shop/env --keep-credentials -- ./shop`}
 	names := cmd.Flags().StringArray("secret", nil, "`NAME` of a secret, repeatable")
 	_ = cmd.MarkFlagRequired("secret") // The flag exists.
+	keep := cmd.Flags().Bool("keep-credentials", false, "let the program inherit the credential variables")
 	cmd.Flags().SetInterspersed(false) // Flags after PROGRAM belong to it.
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		path, err := lookPath(args[0])
@@ -53,9 +57,22 @@ status is 127 if the program is not found, and 126 if it cannot be started.`,
 		if err != nil {
 			return err
 		}
-		return StartError{args[0], start(path, args, a.WithoutCredentials(os.Environ()), fields)}
+		return StartError{args[0], start(path, args, inherited(a, *keep), fields)}
 	}
 	return a.ClientFlags(cli.Calls(cmd, kms.OpGetSecret.Name))
+}
+
+// inherited returns the variables that the program inherits.
+func inherited(a *cli.App, keepCredentials bool) []string {
+	if !keepCredentials {
+		return a.WithoutCredentials(os.Environ())
+	}
+	// The source of an identity is the name of a variable if it comes from one.
+	if id, _ := a.Identity(); !strings.HasPrefix(id.Source, "LOCKSTEP_") {
+		fmt.Fprintf(a.Err, "lockstep: warning: --keep-credentials passes on only variables, but this command uses %s. "+
+			"Set variables such as LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY for the program.\n", id.Source)
+	}
+	return cli.KeepingCredentials(os.Environ())
 }
 
 func readFields(ctx context.Context, a *cli.App, names []string) (all []envfile.Variable, err error) {
