@@ -100,8 +100,15 @@ func TestExamples(t *testing.T) {
 		}
 	}
 
-	check(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(manual.Blocks(t, restPage, "Go")[0]), 0o600))
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/first", filepath.Join(dir, "main.go"))
+	// The page's program is built in a module of its own, as the page says.
+	root, err := launch.Root()
+	check(t, err)
+	program := manual.Blocks(t, restPage, "Go")
+	check(t, os.Mkdir(filepath.Join(dir, "shop"), 0o700))
+	check(t, os.WriteFile(filepath.Join(dir, "shop", "main.go"), []byte(program[1]), 0o600))
+	build := exec.Command("sh", "-ec", "go mod init shop\n"+strings.Replace(program[0], "../lockstep", root, 1)+
+		"go build -ldflags='-s -w' -o ../first")
+	build.Dir, build.Env = filepath.Join(dir, "shop"), append(os.Environ(), "GOPROXY=off")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("the program of the page: %v: %s", err, out)
 	}
@@ -115,7 +122,8 @@ func TestExamples(t *testing.T) {
 			t.Errorf("%s made the key %s after %s", program, again, created)
 		}
 	}
-	if said := bash(t, dir, append(user, addrs), "./first"); len(said) < 100 {
+	said := bash(t, dir, append(user, addrs), "lockstep run --secret kv/shop/db --keep-credentials -- ./first")
+	if len(said) < 100 {
 		t.Errorf("the program of the page says %s", said)
 	}
 }

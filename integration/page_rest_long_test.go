@@ -99,8 +99,8 @@ func (c *setupCluster) env() []string {
 		"LOCKSTEP_SECRET_ACCESS_KEY=" + string(c.root.SecretAccessKey)}
 }
 
-// killLeader kills the leader, and returns a list of all addresses that begins with the leader's.
-func (c *setupCluster) killLeader() string {
+// leaderFirst returns a list of all addresses that begins with the leader's.
+func (c *setupCluster) leaderFirst() string {
 	leader := -1
 	wait.Until(c.t, "a leader", func() bool {
 		leader = slices.IndexFunc(c.addrs, func(addr string) bool {
@@ -109,8 +109,15 @@ func (c *setupCluster) killLeader() string {
 		})
 		return leader >= 0
 	})
-	c.nodes[leader].Kill()
 	return strings.Join(slices.Concat(c.addrs[leader:], c.addrs[:leader]), ",")
+}
+
+// killLeader kills the leader, and returns what leaderFirst did before that.
+func (c *setupCluster) killLeader() string {
+	addrs := c.leaderFirst()
+	leader, _, _ := strings.Cut(addrs, ",")
+	c.nodes[slices.Index(c.addrs, leader)].Kill()
+	return addrs
 }
 
 // bash runs a script in dir, with lockstep on the path, and returns its standard output.
@@ -134,6 +141,7 @@ const restPage = docs + "integrations/rest.md"
 func followRESTPage(t *testing.T, c *setupCluster) []string {
 	need.Program(t, "curl")
 	need.Program(t, "jq")
+	need.Program(t, "openssl")
 	connecting := manual.Blocks(t, restPage, "Connecting")
 	created := bash(t, c.dir, c.env(), connecting[0])
 	accessKey := regexp.MustCompile(`(?s)(AKIA\w+).*?(?i:secret.access.key)\W+(\S+)`).FindStringSubmatch(created)
@@ -164,8 +172,22 @@ func followRESTPage(t *testing.T, c *setupCluster) []string {
 	if said := asUser(stored + otherRecord); !slices.Equal(said, []string{"invalid_ciphertext"}) {
 		t.Errorf("with another context: %q", said)
 	}
-	if said := asUser(manual.Blocks(t, restPage, "Reading a secret")[0]); !slices.Equal(said, []string{"example"}) {
+	secrets := manual.Blocks(t, restPage, "Secrets")
+	if said := asUser(secrets[0]); !slices.Equal(said, []string{"example"}) {
 		t.Errorf("the secret: %q", said)
+	}
+	bash(t, c.dir, c.env(), secrets[1]+"for i in 1 2 3 4; do lockstep secret put kv/shop/$i a=b; done")
+	if said := asUser(secrets[2] + secrets[0]); said[len(said)-1] != "changed" {
+		t.Errorf("the secret after a write: %q", said)
+	}
+	paging := strings.Replace(manual.Blocks(t, restPage, "Paging")[0], "limit=100", "limit=2", 1)
+	if said := asUser(paging); len(said) != 5 {
+		t.Errorf("the pages: %q", said)
+	}
+	signing := manual.Blocks(t, restPage, "Signing")
+	bash(t, c.dir, c.env(), signing[0])
+	if said := asUser("echo invoice >invoice.pdf\n" + signing[1]); !slices.Equal(said, []string{"Verified", "OK"}) {
+		t.Errorf("the signature: %q", said)
 	}
 	if said := asUser("api /v1/keys -d {} | jq -r .error.code || true"); !slices.Contains(said, "access_denied") {
 		t.Errorf("the user creates a key: %q", said)
