@@ -215,12 +215,13 @@ func (g *generator) operation(rt wire.Route) object {
 			"headers": responseHeaders(wire.HeaderIndex, "Retry-After", "WWW-Authenticate", "Allow", "Accept-Encoding"),
 			"content": jsonContent(g.ref(reflect.TypeFor[wire.ErrorBody]()))}}
 	if rt.Name == wire.Health {
+		maps.Copy(headers, responseHeaders("Retry-After")) // One set for all statuses keeps generated type names.
 		for status, means := range map[int]string{
 			http.StatusNotImplemented:     "The cluster is not initialized.",
 			http.StatusServiceUnavailable: "The node cannot serve cryptographic operations. `reason` says why.",
 		} {
-			responses[strconv.Itoa(status)] = object{"description": means, "content": success["content"],
-				"headers": responseHeaders(wire.HeaderIndex, "Retry-After")}
+			responses[strconv.Itoa(status)] = object{"description": means, "headers": headers,
+				"content": success["content"]}
 		}
 	}
 	if rt.Operation != nil && rt.Operation.Mutates {

@@ -54,7 +54,8 @@ func main() {
 		log.Fatalf("decrypt: %+v", decrypted)
 	}
 	_, err = c.DescribeKey(ctx, client.DescribeKeyParams{Key: "alias/none"})
-	if refused := (*client.ErrorBodyStatusCode)(nil); !errors.As(err, &refused) || refused.Response.Error.Code != "not_found" || refused.StatusCode != http.StatusNotFound {
+	refused, ok := errors.AsType[*client.ErrorBodyStatusCodeWithHeaders](err)
+	if !ok || refused.Response.Error.Code != "not_found" || refused.StatusCode != http.StatusNotFound {
 		log.Fatalf("a key that there is not: %v", err)
 	}
 }
