@@ -36,6 +36,7 @@ func TestSecretPutNamesDroppedFields(t *testing.T) {
 	if _, _, said := onScreen(t, root.env, "", "secret", "put", "kv/b", "a=c", "b=c"); said != "" {
 		t.Error(said)
 	}
+	root.isTold("secret put kv/b a=c b=c stripe-key=c", "will refuse this secret")
 	root.does("secret delete kv/b")
 	root.isTold("secret put kv/b a=b", "could not be")
 	root.does("secret update kv/b --max-versions 1")

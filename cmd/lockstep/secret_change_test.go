@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -63,6 +65,37 @@ func TestSecretPatchAndRollback(t *testing.T) {
 	})
 	root.gets(1, "secret patch kv/a a=b"+overtaken, "nothing was written")
 	root.gets(1, "secret rollback kv/a --version 1"+overtaken, "nothing was written")
+}
+
+func TestSecretWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
+	const newline, run, compose = "ends with a newline", "will refuse this secret", "Docker Compose"
+	root := newRoot(t)
+	root.does("secret put kv/a A=b")
+	var requests atomic.Int32
+	counted := root.intercepted(func(*http.Request) { requests.Add(1) })
+
+	for _, step := range []struct{ arguments, input, warning, stored string }{
+		{"stripe-key=hunter2", "", run, `"stripe-key":"hunter2"`},
+		{"stripe-key=b", "", "", `"stripe-key":"b"`},
+		{"PATH=hunter2", "", run, `"PATH":"hunter2"`},
+		{"--env-file -", "other-key=hunter2", run, `"other-key":"hunter2"`},
+		{"A=-", "hunter2\r\n", newline, `"hunter2\r\n"`},
+		{"A=-", "a\nb\n", "", `"a\nb\n"`},
+		{"--env-file -", "A=$$2b$$10$$hunter2", compose, `"$$2b$$10$$hunter2"`},
+		{"--env-file - --expand", "A=a$hunter2", compose, `"a$hunter2"`},
+		{"--env-file - --expand", "A=$2b$10$abc", "", `"$2b$10$abc"`},
+	} {
+		requests.Store(0)
+		code, _, said := lockstep(t, root.env, step.input,
+			strings.Fields("secret patch kv/a "+step.arguments+counted)...)
+		said = strings.Join(strings.Fields(said), " ")
+		if code != 0 || strings.Count(said, "Warning") != min(len(step.warning), 1) ||
+			!strings.Contains(said, step.warning) || strings.Contains(said, "hunter2") || requests.Load() != 2 {
+			t.Errorf("%v: got status %d, %d requests and %q; want 0, 2 and the warning once, without the value",
+				step, code, requests.Load(), said)
+		}
+		root.gets(0, "secret get kv/a", step.stored)
+	}
 }
 
 func TestSecretGetIntoFile(t *testing.T) {

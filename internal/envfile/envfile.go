@@ -69,6 +69,8 @@ type File struct {
 	Fields map[string]string
 	// Unexpanded names the fields that seem to refer to a variable, and hold the reference as text.
 	Unexpanded []string
+	// UnlikeCompose names the other fields in which Docker Compose would read a dollar sign differently.
+	UnlikeCompose []string
 }
 
 // Parse returns the fields of a .env file. Its errors name a line but quote nothing, since any text may be a secret.
@@ -87,7 +89,7 @@ func Read(file []byte, expand bool) (File, error) {
 	for _, e := range slices.Backward(entries) {
 		x.lines[e.Name] = e.line
 	}
-	var unexpanded []string
+	f := File{Fields: x.earlier}
 	for _, e := range entries {
 		value, isText := e.Value, x.hasReference(e)
 		if expand {
@@ -99,11 +101,17 @@ func Read(file []byte, expand bool) (File, error) {
 			return File{}, fmt.Errorf("line %d repeats the name in line %d with another value: remove one of them",
 				e.line, x.lines[e.Name])
 		}
-		if x.earlier[e.Name] = value; isText && !slices.Contains(unexpanded, e.Name) {
-			unexpanded = append(unexpanded, e.Name)
+		x.earlier[e.Name] = value
+
+		list := &f.UnlikeCompose
+		if isText {
+			list = &f.Unexpanded
+		}
+		if x.differsInCompose(e, expand) && !slices.Contains(*list, e.Name) {
+			*list = append(*list, e.Name)
 		}
 	}
-	return File{x.earlier, unexpanded}, nil
+	return f, nil
 }
 
 // entry is one assignment.

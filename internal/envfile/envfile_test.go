@@ -91,7 +91,8 @@ func FuzzParse(f *testing.F) {
 		want := map[string]string{"A": s, "B": s}
 		object, _ := json.Marshal(want)
 		file, _ := Format(object)
-		if got, err := Read(file, true); !maps.Equal(got.Fields, want) || got.Unexpanded != nil {
+		got, err := Read(file, true)
+		if !maps.Equal(got.Fields, want) || got.Unexpanded != nil || got.UnlikeCompose != nil {
 			t.Errorf("%q: %q, %v", file, got, err)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Fields holds the JSON text of each field of a secret.
@@ -52,6 +53,12 @@ func Dropped(old, next []byte) []string {
 	defer before.Wipe()
 	defer after.Wipe()
 	return slices.DeleteFunc(before.Names(), func(name string) bool { return after[name] != nil })
+}
+
+// HasStrayNewline reports whether a value is one line followed by a newline, as when Enter follows a password. In a
+// text of several lines, such as a certificate, the last newline is normal.
+func HasStrayNewline(value string) bool {
+	return strings.HasSuffix(value, "\n") && !strings.Contains(strings.Trim(value, "\r\n"), "\n")
 }
 
 // List formats names of fields for a message.

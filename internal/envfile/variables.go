@@ -58,6 +58,28 @@ func Variables(jsonObject []byte) ([]Variable, error) {
 	return vars, nil
 }
 
+// RunWarning returns a warning if a secret's next value adds a reason for 'lockstep run' to refuse it, and otherwise
+// "". Fields that were already refused do not count, because many secrets are not meant for the environment. If the old
+// value is unknown, it is nil.
+func RunWarning(old, next []byte) string {
+	before, after := FieldsOf(old), FieldsOf(next)
+	defer before.Wipe()
+	defer after.Wipe()
+	for name, raw := range before {
+		if (Variable{name, fieldText(raw)}).refusal() != "" {
+			clear(after[name])
+			delete(after, name)
+		}
+	}
+
+	rest := after.Object()
+	defer clear(rest)
+	if _, err := Variables(rest); err != nil {
+		return "'lockstep run' will refuse this secret: " + err.Error() + "."
+	}
+	return ""
+}
+
 func fieldText(raw json.RawMessage) (s string) {
 	if raw[0] == '"' && json.Unmarshal(raw, &s) == nil {
 		return s

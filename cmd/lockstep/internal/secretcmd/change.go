@@ -49,9 +49,10 @@ func (a commands) writeCommand(cmd *cobra.Command, r *kms.PutSecretRequest, fill
 	})
 }
 
-// sayDropped names the fields that a write left out. It reads after the write, so that a new secret or a refused write
-// adds no failed read to the audit log.
-func (a commands) sayDropped(ctx context.Context, c *client.Client, r *kms.PutSecretRequest, put *kms.PutSecretAnswer) {
+// compareWithPrevious names the fields that a write left out and, with checkRun, those that break 'lockstep run'. It
+// reads after the write, so that a new secret or a refused write adds no failed read to the audit log.
+func (a commands) compareWithPrevious(ctx context.Context, c *client.Client, r *kms.PutSecretRequest,
+	put *kms.PutSecretAnswer, checkRun bool) {
 	previous := put.Version.Version - 1
 	if r.CAS != nil {
 		previous = *r.CAS
@@ -74,6 +75,9 @@ func (a commands) sayDropped(ctx context.Context, c *client.Client, r *kms.PutSe
 	if dropped := envfile.Dropped(old.Value, r.Value); len(dropped) > 0 {
 		a.Remark(fmt.Sprintf("Warning: this write dropped the fields %s. To keep them, run 'lockstep secret rollback "+
 			"%s --version %d' and repeat the change with 'secret patch'.", envfile.List(dropped), r.Name, previous))
+	}
+	if checkRun {
+		a.warnOfRun(old.Value, r.Value)
 	}
 }
 
@@ -116,6 +120,9 @@ as for 'lockstep secret put'.`,
 			return nil, err
 		}
 		defer clear(r.Value)
+		if !envFile.given() { // A file was checked when it was read.
+			a.warnOfRun(old.Value, r.Value)
+		}
 		return putAfter(ctx, c, r, old.Version.Version, o)
 	})
 }

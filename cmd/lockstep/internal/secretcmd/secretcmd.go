@@ -103,7 +103,7 @@ otherwise under the managed key alias/aws/kv.`,
 		o ...client.Option) (*kms.PutSecretAnswer, error) {
 		answer, err := c.PutSecret(ctx, r, o...)
 		if err == nil && a.MayReadForAdvice() {
-			a.sayDropped(ctx, c, r, answer)
+			a.compareWithPrevious(ctx, c, r, answer, !envFile.given())
 		}
 		return answer, err
 	})

@@ -67,6 +67,10 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 		if err != nil {
 			return nil, fmt.Errorf("the field %q: %w", name, err)
 		}
+		if envfile.HasStrayNewline(value) {
+			a.Remark(fmt.Sprintf("Warning: the field %q ends with a newline, which was stored as part of the value. "+
+				"If that is not intended, write it again without one, for example with printf instead of echo.", name))
+		}
 		fields[name] = value
 	}
 	return envfile.Encode(fields), nil
@@ -156,11 +160,18 @@ func (a commands) valueOfEnvFile(e *envFlags, args []string) (kms.Sensitive, err
 		a.Remark("Warning: references to variables were stored as text in the fields " +
 			envfile.List(found.Unexpanded) + ". " + remedy + " If the text is intended, put it in single quotes.")
 	}
-	value := envfile.Encode(found.Fields)
-	if _, unusable := envfile.Variables(value); unusable != nil {
-		a.Remark("Warning: 'lockstep run' will refuse this secret: " + unusable.Error())
+	if len(found.UnlikeCompose) > 0 {
+		a.Remark("Warning: " + envfile.ComposeWarning(envfile.List(found.UnlikeCompose)))
 	}
+	value := envfile.Encode(found.Fields)
+	a.warnOfRun(nil, value)
 	return value, nil
+}
+
+func (a commands) warnOfRun(old, next []byte) {
+	if warning := envfile.RunWarning(old, next); warning != "" {
+		a.Remark("Warning: " + warning)
+	}
 }
 
 // render returns the output of 'secret get'. For one field, that is a string's exact bytes, and anything else as JSON.
