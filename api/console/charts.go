@@ -118,7 +118,11 @@ func keyTimeline(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rota
 		last = usage.LastUse
 	}
 	if last != nil {
-		add("Last used", last.Operation+" by "+arnResource(last.PrincipalARN), &last.At, "past")
+		at := last.At
+		if at.Before(k.CreatedAt) { // The request that first uses a managed key begins before the key exists.
+			at = k.CreatedAt
+		}
+		add("Last used", last.Operation+" by "+arnResource(last.PrincipalARN), &at, "past")
 	}
 	if rotation != nil {
 		add("Next rotation", fmt.Sprintf("every %d days", rotation.RotationPeriodInDays), rotation.NextRotationDate, "due")

@@ -102,6 +102,7 @@ func describeKey(v *visit) (*kms.KeyMetadata, error) {
 	}
 	k := &partResponse[kms.KeyAnswer](v, "Described").Key
 	v.Data["Key"], v.Data["Name"], v.subject = k, k.KeyID, k.KeyID
+	v.managedKey = k.KeyManager == kms.ManagerAWS
 	aliases := v.offersFor(kms.OpDescribeKey, k.KeyID).Aliases
 	v.loadOffered("Aliases", kms.OpListAliases, &kms.ListAliasesRequest{KeyID: k.KeyID, Limit: 100})
 	if a := partResponse[kms.ListAliasesAnswer](v, "Aliases"); a != nil {

@@ -61,6 +61,10 @@ func (v *visit) askOffers(q *iam.Offers) *iam.Offered {
 func (v *visit) may(op *kms.Operation) bool { return v.mayOn(op, v.subject) }
 
 func (v *visit) mayOn(op *kms.Operation, resource string) bool {
+	changesKey := op.Mutates && slices.Contains(offeredOnKey, op)
+	if v.managedKey && changesKey && op != kms.OpRotateKeyOnDemand { // No policy can allow these.
+		return false
+	}
 	return !v.offersFor(op, resource).Denied[op]
 }
 

@@ -38,12 +38,14 @@ type visit struct {
 	fieldsRead    map[string]bool // names of the fields that the page has asked for
 	authorization string          // Authorization header to pass to the gate
 	subject       string          // the ID of the key, or the name of the secret or folder, that the page is about
+	managedKey    bool            // whether the subject is a managed key
 	offers        map[offerTopic]*iam.Offered
 	template      string
 	redirectURL   string    // URL to redirect to instead of rendering the page
 	download      *download // file to send instead of the page
 	revoked       bool      // whether the visit has made a revocation
 	unconfirmed   []string  // nodes that may serve without the visit's changes
+	warnings      []string  // warnings about the secret's value that the visit writes
 }
 
 // download is a file for the browser to save.
