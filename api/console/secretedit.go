@@ -25,33 +25,41 @@ func readValue(v *visit, version int) (*kms.GetSecretAnswer, error) {
 	return call[kms.GetSecretAnswer](v, kms.OpGetSecret, &kms.GetSecretRequest{Name: v.SecretName(), Version: version})
 }
 
+// warn adds a warning, unless it is empty, to the message that follows the write.
+func (v *visit) warn(warning string) {
+	if warning != "" {
+		v.warnings = append(v.warnings, warning)
+	}
+}
+
 // replaceValue writes what the visitor typed, and names the fields that it lacks.
-func replaceValue(v *visit, r *kms.PutSecretRequest) (said string, err error) {
-	var unexpanded []string
-	if r.Value, unexpanded, err = parseSecretValue(v.Text(secretField)); err != nil {
+func replaceValue(v *visit, r *kms.PutSecretRequest) (string, error) {
+	value, warnings, err := parseSecretValue(v.Text(secretField))
+	if err != nil {
 		return "", err
 	}
-	if len(unexpanded) > 0 {
-		said = " References to variables were stored as text in the fields " + listFields(unexpanded) +
-			". To resolve them, use 'lockstep secret put --expand'."
+	r.Value = value
+
+	isFirst := r.CAS != nil && *r.CAS == 0
+	var old *kms.GetSecretAnswer
+	if !isFirst && v.may(kms.OpGetSecret) {
+		old, _ = readValue(v, baseVersion(r)) // A failure is reported below, and does not stop the write.
 	}
-	if r.CAS != nil && *r.CAS == 0 {
-		return said, nil
+
+	var previous []byte
+	if old != nil {
+		defer gate.WipeAnswer(old)
+		previous = old.Value
+	} else if !isFirst {
+		v.warn("It has only the fields that you wrote. The previous version could not be read, so any others are " +
+			"not named here.")
 	}
-	unknown := " It has only the fields that you wrote. The previous version could not be read, so any others are " +
-		"not named here."
-	if !v.may(kms.OpGetSecret) {
-		return unknown + said, nil
+	if dropped := envfile.Dropped(previous, value); len(dropped) > 0 {
+		v.warn(fmt.Sprintf("It dropped the fields %s of version %d.", listFields(dropped), old.Version.Version))
 	}
-	old, err := readValue(v, baseVersion(r))
-	if err != nil {
-		return unknown + said, nil
-	}
-	defer gate.WipeAnswer(old)
-	if dropped := envfile.Dropped(old.Value, r.Value); len(dropped) > 0 {
-		said = fmt.Sprintf(" It dropped the fields %s of version %d.%s", listFields(dropped), old.Version.Version, said)
-	}
-	return said, nil
+	v.warn(strings.Join(warnings, " "))
+	v.warn(envfile.RunWarning(previous, value))
+	return "", nil
 }
 
 // listFields formats names of fields so that they fit into a message's cookie.
@@ -109,6 +117,7 @@ func editFields(v *visit, r *kms.PutSecretRequest, change func(envfile.Fields) (
 	said, err := change(fields)
 	if err == nil {
 		r.Value, r.CAS = fields.Object(), new(old.Version.Version)
+		v.warn(envfile.RunWarning(old.Value, r.Value))
 	}
 	return said, err
 }
@@ -132,6 +141,9 @@ func setField(v *visit, r *kms.PutSecretRequest) (string, error) {
 				return "", kms.Errorf(kms.CodeValidation, "Nothing was written: the value is not valid JSON. To "+
 					"store it as text, clear the checkbox.")
 			}
+		} else if envfile.HasStrayNewline(v.Text(secretField)) {
+			v.warn("Its value ends with a newline, which was stored too. If that is not intended, change the field " +
+				"and delete the empty last line.")
 		}
 		fields[name] = value
 		said := fmt.Sprintf(" The field %.60q was ", name)
@@ -170,6 +182,7 @@ func restoreVersion(v *visit, r *kms.PutSecretRequest) (string, error) {
 	}
 	defer gate.WipeAnswer(old)
 	r.Value = slices.Clone(old.Value)
+	v.warn(envfile.RunWarning(nil, r.Value))
 	return fmt.Sprintf(" It has the value of version %d.", version), nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -50,6 +51,57 @@ func TestEditsKeepTheOtherFields(t *testing.T) {
 	}
 	if w := s.send(dbForm+"&edit=remove&field=port", ""); has(w, `name="edit"`) {
 		t.Error("a link chooses an edit")
+	}
+}
+
+// A reload, Back and a new sign-in all request the form's URL without the form.
+func TestAnInterruptedEditNeverBecomesAReplacement(t *testing.T) {
+	s := newSecretSite(t, 2)
+	forms := regexp.MustCompile(`action="(/ui/secrets/write.*?)".*?name="edit" value="(\w+)"`).
+		FindAllStringSubmatch(s.send(dbSecret, "do=show").Body.String(), -1)
+	if len(forms) != 4 {
+		t.Fatalf("got the edits %q, want four", forms)
+	}
+
+	for _, form := range forms {
+		address := html.UnescapeString(form[1])
+		if w := s.send(address, "do=open&field=p&version=1&edit="+form[2]); w.Code != 200 || has(w, "Replace all") {
+			t.Errorf("%s: got status %d, want a form with its own heading: %s", form[2], w.Code, w.Body)
+		}
+		if to := s.send(address, "").Header().Get("Location"); to != link("/ui/secrets/secret", "name", "kv/db") ||
+			!has(s.send(to, ""), "form was closed") {
+			t.Errorf("%s: got a redirect to %q, want the secret's page with an explanation", form[2], to)
+		}
+	}
+}
+
+func TestWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
+	const newline, run, compose = "value ends with a newline", "will refuse this secret", "Docker Compose"
+	s := newSecretSite(t, 1)
+	for i, step := range []struct{ form, warning, stored string }{
+		{"edit=change&field=p&content=hunter2%0D%0A", newline, `"hunter2\n"`},
+		{"edit=change&field=p&content=a%0D%0Ab%0D%0A", "", `"a\nb\n"`},
+		{"edit=change&field=p&json=on&content=1%0D%0A", "", `"p":1`},
+		{"edit=set&field=stripe-key&content=hunter2", run, `"stripe-key":"hunter2"`},
+		{"edit=change&field=stripe-key&content=b", "", `"stripe-key":"b"`},
+		{"content=p%3Da%0D%0Astripe-key%3Dc%0D%0A", "", `"stripe-key":"c"`},
+		{"edit=remove&field=stripe-key", "", `{"p":"a"}`},
+		{"content=p%3Da%0D%0APATH%3Dhunter2", run, `"PATH":"hunter2"`},
+		{"edit=restore&version=1", "", `{"p":"hunter1"}`},
+		{"edit=restore&version=5", run, `"stripe-key":"hunter2"`},
+		{"content=p%3D$$hunter2%0D%0Astripe-key%3Dc", compose, `"$$hunter2"`},
+		{"content=p%3D$2b$10$abc%0D%0Astripe-key%3Dc", "", `"$2b$10$abc"`},
+	} {
+		page := s.save(1+i, step.form)
+		if value, _ := s.secret("kv/db"); !strings.Contains(value, step.stored) {
+			t.Fatalf("%s: got %s, want %s", step.form, value, step.stored)
+		}
+
+		note := regexp.MustCompile(`class="note (\w+)" role="status">.*`).FindStringSubmatch(page)
+		if (note[1] == "warn") != (step.warning != "") || !strings.Contains(note[0], step.warning) ||
+			strings.Contains(page, "hunter") {
+			t.Errorf("%s: got %s, want the warning %q and no value", step.form, note[0], step.warning)
+		}
 	}
 }
 

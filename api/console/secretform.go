@@ -25,6 +25,13 @@ func showSecretForm(v *visit) error {
 	if isNew {
 		v.subject = v.Field("prefix")[:strings.LastIndex(v.Field("prefix"), "/")+1]
 	}
+	// Only a POST says what an edit is about, so that no link chooses one and no URL has a field's name. After a
+	// reload, Back or a new sign-in, the form that replaces every field must not take its place.
+	if !v.isPost() && v.query.Has("edit") {
+		v.redirect(v.SecretPage(v.SecretName()), flashMessage{Warn: true, Text: "The edit form was closed because " +
+			"you reloaded it, went back or signed in again. To make a change, open it again from this page."})
+		return nil
+	}
 	if !v.isPost() { // A link must not be able to fill in the value, or choose the key or an edit.
 		for _, name := range []string{secretField, "key", "was", "edit"} {
 			v.form.Del(name)
@@ -184,15 +191,15 @@ func saveSecret(v *visit) error {
 	for _, warning := range a.Warnings {
 		done += " " + warning
 	}
-	done += said
+	done = strings.TrimSpace(done + said + " " + strings.Join(v.warnings, " "))
 	showWriteEquivalent(v, r)
-	v.redirect(v.SecretPage(r.Name), flashMessage{Text: done, Warn: said != "" && v.Field("edit") == "", Same: v.Same})
+	v.redirect(v.SecretPage(r.Name), flashMessage{Text: done, Warn: len(v.warnings) > 0, Same: v.Same})
 	return nil
 }
 
-// parseSecretValue returns the JSON object for a text that is either JSON or a .env file, and the fields of the latter
-// that hold a reference as text. Its errors name only a line's number, because errors are logged.
-func parseSecretValue(text string) (_ kms.Sensitive, unexpanded []string, _ error) {
+// parseSecretValue returns the JSON object for a text that is either JSON or a .env file, and the warnings about
+// the latter. Its errors name only a line's number, because errors are logged.
+func parseSecretValue(text string) (_ kms.Sensitive, warnings []string, _ error) {
 	if strings.HasPrefix(strings.TrimSpace(text), "{") {
 		if wrong, is := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &struct{}{})); is {
 			return nil, nil, kms.Errorf(kms.CodeValidation,
@@ -210,5 +217,12 @@ func parseSecretValue(text string) (_ kms.Sensitive, unexpanded []string, _ erro
 	if len(file.Fields) == 0 {
 		return nil, nil, kms.Errorf(kms.CodeValidation, "Nothing was written: the value is empty.")
 	}
-	return envfile.Encode(file.Fields), file.Unexpanded, nil
+	if len(file.Unexpanded) > 0 {
+		warnings = append(warnings, "References to variables were stored as text in the fields "+
+			listFields(file.Unexpanded)+". To resolve them, use 'lockstep secret put --expand'.")
+	}
+	if len(file.UnlikeCompose) > 0 {
+		warnings = append(warnings, envfile.ComposeWarning(listFields(file.UnlikeCompose)))
+	}
+	return envfile.Encode(file.Fields), warnings, nil
 }

@@ -68,6 +68,12 @@ for (const form of document.querySelectorAll("form[data-live]")) {
   });
 }
 
+// Back restores the draft of a policy, but not the hidden field that says which document the draft is based on.
+for (const was of document.querySelectorAll("form[data-live] [name=was]")) {
+  if (history.state && performance.getEntriesByType("navigation")[0].type === "back_forward") was.value = history.state;
+  was.form.addEventListener("input", () => history.replaceState(was.value, ""), { once: true });
+}
+
 document.querySelectorAll("[data-every]").forEach(async (part) => {
   for (;;) {
     await new Promise((done) => setTimeout(done, part.dataset.every * 1000));

@@ -141,6 +141,11 @@ func (b *browser) navigate(by func()) {
 	b.until(`!window.left && document.body.dataset.page != "onward"`)
 }
 
+func (b *browser) back() {
+	b.Helper()
+	b.navigate(func() { eval[bool](b, "history.back(), true") })
+}
+
 // fill types into form fields. Its arguments alternate between a label and the text.
 func (b *browser) fill(pairs ...string) {
 	b.Helper()

@@ -37,10 +37,6 @@ func (w *walk) count(event string) int {
 	return strings.Count(w.c.Script(w.T, "lockstep audit search -o json --event "+event), `"eventID"`)
 }
 
-func (w *walk) back() {
-	w.navigate(func() { eval[bool](w.browser, "history.back(), true") })
-}
-
 // tick clicks the box that a screen reader calls so.
 func (w *walk) tick(label string) {
 	w.until(script(`(document.querySelector(%s).click(), true)`, `[aria-label="`+label+`"]`))
