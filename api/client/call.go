@@ -148,20 +148,11 @@ func (c *Client) prepare(rt wire.Route, request any, o *options) (*preparedReque
 		p.header.Set("Content-Type", "application/json")
 	}
 	if rt.Operation == nil || !rt.Open { // Do not send credentials to a route that needs no identity.
-		c.authenticate(p.header)
+		if value := c.authorization(); value != "" {
+			p.header.Set("Authorization", value)
+		}
 	}
 	return p, nil
-}
-
-// authenticate adds the client's credentials to a request's headers.
-func (c *Client) authenticate(h http.Header) {
-	switch {
-	case c.cfg.SessionToken != "":
-		h.Set("Authorization", "Bearer "+c.cfg.SessionToken)
-	case c.cfg.AccessKeyID != "":
-		q := http.Request{Header: h}
-		q.SetBasicAuth(c.cfg.AccessKeyID, c.cfg.SecretAccessKey)
-	}
 }
 
 // queryText formats the value of a query parameter, or returns "" if the value is unset. List elements are joined with
@@ -243,6 +234,7 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 	}
 	ranked, began := t.bySite && c.ranking != nil, time.Now()
 	var err, pauseFor error
+	doubted := false                      // An earlier attempt may have applied the write.
 	failed := make([]error, len(c.nodes)) // the last error from each node
 	busy := &busyNodes{client: c, readyAt: map[*node]time.Time{}}
 	ask = busy.pace(ask)
@@ -299,11 +291,12 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 		// A node throttles a retry before it looks the write up, so that does not settle an earlier attempt.
 		unsettled := t.isChange && kms.CodeOf(err) == kms.CodeThrottled && slices.ContainsFunc(failed, mayHaveApplied)
 		if !behind && !unsettled && !mayRetry(err, t.retry) {
-			if t.writes && hidesOutcome(err) && !mayHaveApplied(err) && slices.ContainsFunc(failed, leavesDoubt) {
+			if doubted && hidesOutcome(err) && !mayHaveApplied(err) {
 				return markUnknown(err)
 			}
 			return err
 		}
+		doubted = doubted || (t.writes && leavesDoubt(err))
 		// If an earlier attempt on this node may have applied the write, keep that attempt's error. The caller must
 		// learn that the write may have happened, even if the retry was rejected.
 		inDoubt := mayHaveApplied(failed[n.index]) || (isBusy(err) && leavesDoubt(failed[n.index]))

@@ -12,7 +12,8 @@
 // never sends init, unseal or cancel twice.
 //
 // If a write was sent but its result did not arrive, the error has the code [kms.CodeOutcomeUnknown]. This includes a
-// proxy's 502 or 504. To repeat such a write safely, give each of its calls the same [IdempotencyKey].
+// proxy's 502 or 504. To repeat such a write safely, give each of its calls the same [IdempotencyKey]. Submitting
+// a single key share does not count as a write.
 //
 // After a 429 with the reason [kms.ReasonBusy], the client tries the next address at once. It asks the busy node again
 // only after its Retry-After, and only if that is shorter than [Config.Timeout] and ends before the deadline. If no
@@ -37,6 +38,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -97,14 +99,19 @@ type Config struct {
 	Session func(ctx context.Context, c *Client, rejected string) (string, error)
 }
 
-// Format implements fmt.Formatter. It prints the fields, with SecretAccessKey and SessionToken redacted.
-func (c Config) Format(f fmt.State, _ rune) {
-	type config Config // without this method
+func (c *Config) redact() {
 	for _, secret := range []*string{&c.SecretAccessKey, &c.SessionToken} {
 		if *secret != "" {
 			*secret = kms.SensitiveString(*secret).String()
 		}
 	}
+}
+
+// Format implements fmt.Formatter. It prints the fields, with SecretAccessKey and SessionToken redacted. Package fmt
+// does not call it for a Config in an unexported field.
+func (c Config) Format(f fmt.State, _ rune) {
+	type config Config // without this method
+	c.redact()
 	fmt.Fprintf(f, fmt.FormatString(f, 'v'), config(c)) // Other verbs would print the private keys in TLS.
 }
 
@@ -116,6 +123,10 @@ type Client struct {
 	routes  map[string][]wire.Route // by name
 	ranking *ranking                // nil without Config.Site, or with a single address
 	seen    *sightings
+
+	// authorization returns the header of the access key or token. As a function, it hides them from fmt even where
+	// Format is not called, as in an unexported field.
+	authorization func() string
 }
 
 // Format implements fmt.Formatter. It prints the configuration, as [Config.Format] does.
@@ -206,6 +217,7 @@ func New(c Config) (*Client, error) {
 		cl.nodes = append(cl.nodes,
 			&node{index: i, baseURL: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
 	}
+	cl.takeCredentials()
 	cl.seen = newSightings(cl)
 	if c.Site != "" && len(cl.nodes) > 1 {
 		cl.ranking = newRanking(cl)
@@ -252,7 +264,21 @@ func (c *Client) As(cfg Config) *Client {
 	d.cfg.Account = cfg.Account
 	d.cfg.Region = cfg.Region
 	d.cfg.UserAgent = cmp.Or(cfg.UserAgent, c.cfg.UserAgent)
+	d.takeCredentials()
 	return &d
+}
+
+// takeCredentials moves the secrets of c.cfg into c.authorization.
+func (c *Client) takeCredentials() {
+	header := ""
+	switch {
+	case c.cfg.SessionToken != "":
+		header = "Bearer " + c.cfg.SessionToken
+	case c.cfg.AccessKeyID != "":
+		header = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.cfg.AccessKeyID+":"+c.cfg.SecretAccessKey))
+	}
+	c.authorization = func() string { return header }
+	c.cfg.redact()
 }
 
 // Meta holds the metadata of a response.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"net/http"
@@ -74,13 +75,15 @@ func (c *Client) do(q *http.Request, n *node, isRead bool) (*http.Response, erro
 		return r, n.nameProxy(err)
 	}
 
-	var dialed, connected atomic.Bool // A custom transport may report neither.
-	dialed.Store(q.Context().Err() != nil)
-	trace := &httptrace.ClientTrace{GetConn: func(string) { dialed.Store(true) },
+	// The absence of a connection proves nothing with a custom transport, unless it has shown that it reports them.
+	var traced, connected atomic.Bool
+	_, isStandard := cmp.Or(c.cfg.HTTP.Transport, http.DefaultTransport).(*http.Transport)
+	traced.Store(isStandard || q.Context().Err() != nil)
+	trace := &httptrace.ClientTrace{GetConn: func(string) { traced.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 
 	r, err := c.cfg.HTTP.Do(q.WithContext(httptrace.WithClientTrace(q.Context(), trace)))
-	if err = n.nameProxy(err); err != nil && dialed.Load() && !connected.Load() {
+	if err = n.nameProxy(err); err != nil && traced.Load() && !connected.Load() {
 		err = markUnsent(err)
 	}
 	return r, err
@@ -119,7 +122,7 @@ func leavesDoubt(err error) bool {
 }
 
 // hidesOutcome reports whether a node can refuse a retry with err although an earlier attempt has been applied. That
-// attempt may itself have removed the caller's credentials or permission.
+// attempt may itself have removed the caller's credentials or permission, or have gone to a newer node.
 func hidesOutcome(err error) bool {
 	e, answered := errors.AsType[*Error](err)
 	if !answered {
@@ -129,5 +132,5 @@ func hidesOutcome(err error) bool {
 	case kms.CodeUnauthenticated, kms.CodeAccessDenied, kms.CodeIndexNotReached, kms.CodeInternal:
 		return true
 	}
-	return e.Err.Reason == reasonNotANode
+	return e.Err.Reason == reasonNotANode || olderNode.MatchString(e.Err.Message)
 }

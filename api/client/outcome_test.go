@@ -93,12 +93,13 @@ func TestUnsentWriteHasNoUnknownOutcome(t *testing.T) {
 	plain := newNode(t, ok).URL
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	write := func(ctx context.Context, addr string, trust *tls.Config, size int) error {
+	write := func(ctx context.Context, addr string, trust *tls.Config, size int, opts ...client.Option) error {
 		c := connect(t, client.Config{Addrs: []string{addr, deadAddr(t)}, TLS: trust, Attempts: 1})
-		_, err := c.CreateKey(ctx, &kms.CreateKeyRequest{Description: strings.Repeat("x", size)})
+		_, err := c.CreateKey(ctx, &kms.CreateKeyRequest{Description: strings.Repeat("x", size)}, opts...)
 		return err
 	}
 	for name, err := range map[string]error{
+		"bad header":       write(t.Context(), plain, nil, 1, client.IdempotencyKey("a\n")),
 		"refused":          write(t.Context(), deadAddr(t), nil, 1),
 		"untrusted":        write(t.Context(), s.URL, nil, 1),
 		"not TLS":          write(t.Context(), strings.Replace(plain, "http", "https", 1), nil, 1),
@@ -117,6 +118,20 @@ func TestUnsentWriteHasNoUnknownOutcome(t *testing.T) {
 		if strings.Contains(err.Error(), "certificate required") && kms.CodeOf(err) == kms.CodeOutcomeUnknown {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestDoubtOutlastsLaterRefusals(t *testing.T) {
+	older := func(_ int, w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, `{"error": {"code": "invalid_request", "message": "unknown member", "request_id": "r"}}`)
+	}
+	for i, answers := range [][]handler{{hangUp, older},
+		{refuse(kms.CodeAuditBlocked), refuse(kms.CodeSealed), refuse(kms.CodeUnauthenticated)}} {
+		n := newNode(t, func(n int, w http.ResponseWriter, q *http.Request) { answers[n-1](n, w, q) })
+		c := connect(t, client.Config{Addrs: []string{n.URL}, Attempts: 3})
+		_, err := c.CreateKey(t.Context(), &kms.CreateKeyRequest{})
+		wantCode(t, fmt.Sprint("case ", i), err, kms.CodeOutcomeUnknown)
 	}
 }
 
@@ -159,9 +174,10 @@ func TestCheckAndSetErrors(t *testing.T) {
 func TestPrintingHidesCredentials(t *testing.T) {
 	const secret = "hunter2"
 	cfg := client.Config{Addrs: []string{"http://node"}, AccessKeyID: "AKIA", SecretAccessKey: secret,
-		SessionToken: secret, TLS: &tls.Config{Certificates: []tls.Certificate{{PrivateKey: secret}}}}
+		SessionToken: secret}
 	c := connect(t, cfg)
-	for _, value := range []any{cfg, &cfg, c, *c, struct{ C *client.Client }{c}, []client.Config{cfg}} {
+	cfg.TLS = &tls.Config{Certificates: []tls.Certificate{{PrivateKey: secret}}}
+	for _, value := range []any{cfg, &cfg, c, *c, struct{ c client.Client }{*c}, []client.Config{cfg}} {
 		var out strings.Builder
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%d"} {
 			fmt.Fprintf(&out, verb, value)

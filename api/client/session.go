@@ -46,33 +46,37 @@ type sessionCache struct {
 	running map[*routing]*login
 }
 
-// login is one login in progress. Its result is set before done is closed.
+// login is one login in progress. It belongs to no call, so that no call's cancellation or deadline fails the others.
 type login struct {
-	done     chan struct{}
-	token    string
-	err      error
-	timedOut bool // It reached the deadline of the call that started it.
+	ctx    context.Context // ends once token and err are set
+	finish context.CancelFunc
+	token  string
+	err    error
+
+	hurriedUntil time.Time // the end of the latest additional attempt; guarded by sessionCache.mu
 }
 
 // token implements Config.Session.
 func (s *sessionCache) token(ctx context.Context, c *Client, rejected string) (string, error) {
-	for ctx.Err() == nil {
-		token, l := s.tokenOrLogin(ctx, c, rejected)
-		if l == nil {
-			return token, nil
-		}
+	token, l := s.tokenOrLogin(c, rejected)
+	if l == nil {
+		return token, nil
+	}
+	patience := time.NewTicker(max(c.timeLeft(ctx)/4, time.Millisecond))
+	defer patience.Stop()
+	for {
 		select {
+		case <-l.ctx.Done():
+			return l.token, l.err
 		case <-ctx.Done():
-		case <-l.done:
-			if !l.timedOut {
-				return l.token, l.err
-			}
+			return "", fmt.Errorf("logging in: %w", ctx.Err())
+		case <-patience.C:
+			s.hurry(c, l, c.timeLeft(ctx))
 		}
 	}
-	return "", fmt.Errorf("logging in: %w", ctx.Err())
 }
 
-func (s *sessionCache) tokenOrLogin(ctx context.Context, c *Client, rejected string) (string, *login) {
+func (s *sessionCache) tokenOrLogin(c *Client, rejected string) (string, *login) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now().Round(0) // The monotonic clock stops while a machine is suspended.
@@ -80,45 +84,61 @@ func (s *sessionCache) tokenOrLogin(ctx context.Context, c *Client, rejected str
 		s.current = ""
 	}
 	if s.current == "" {
-		return "", s.start(ctx, c)
+		return "", s.start(c)
 	}
 	if now.After(s.renewAt) {
 		s.renewAt = now.Add(renewalGap)
-		s.start(context.Background(), c)
+		s.start(c)
 	}
 	return s.current, nil
 }
 
-// start returns the running login of c, or starts one. The caller must hold mu. Other calls may come to wait for the
-// login, so it ignores the cancellation of ctx. It keeps the deadline, which says how soon to leave a hung node.
-func (s *sessionCache) start(ctx context.Context, c *Client) *login {
+// start returns the running login of c, or starts one. The caller must hold mu.
+func (s *sessionCache) start(c *Client) *login {
 	if l := s.running[c.routing]; l != nil {
 		return l
 	}
-	l := &login{done: make(chan struct{})}
+	l := new(login)
+	l.ctx, l.finish = context.WithCancel(context.Background())
 	s.running[c.routing] = l
-	deadline, limited := ctx.Deadline()
 	go func() {
-		defer close(l.done)
-		ctx := context.Background()
-		if limited {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithDeadline(ctx, deadline)
-			defer cancel()
-		}
-		answer, err := s.logIn(ctx, c)
-
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.running, c.routing)
-		if l.err = err; err != nil {
-			l.timedOut = limited && !time.Now().Before(deadline)
-			return
-		}
-		l.token = string(answer.SessionToken)
-		s.keep(l.token, answer.Expiration)
+		answer, err := s.logIn(l.ctx, c)
+		s.end(c, l, answer, err)
 	}()
 	return l
+}
+
+// hurry adds an attempt to l for a call that is running out of time, unless another call has done so. The limit makes
+// that attempt leave a hung node sooner. Only its success counts.
+func (s *sessionCache) hurry(c *Client, l *login, limit time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if limit <= 0 || time.Now().Before(l.hurriedUntil) {
+		return
+	}
+	l.hurriedUntil = time.Now().Add(limit)
+	go func() {
+		ctx, cancel := context.WithTimeout(l.ctx, limit)
+		defer cancel()
+		if answer, err := s.logIn(ctx, c); err == nil {
+			s.end(c, l, answer, nil)
+		}
+	}()
+}
+
+// end gives l its result, unless it has one.
+func (s *sessionCache) end(c *Client, l *login, answer *kms.SessionAnswer, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l.ctx.Err() != nil {
+		return
+	}
+	if l.err = err; err == nil {
+		l.token = string(answer.SessionToken)
+		s.keep(l.token, answer.Expiration)
+	}
+	delete(s.running, c.routing)
+	l.finish()
 }
 
 // keep stores a new session. The caller must hold mu.

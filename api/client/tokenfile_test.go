@@ -27,6 +27,7 @@ type issuing struct {
 	skew    time.Duration // how far the nodes' clocks are ahead
 
 	logins, rejections atomic.Int32
+	balanced           atomic.Bool // the first request to "balancer", which hangs, has been made
 	down               atomic.Bool // logins fail
 	sessions           sync.Map    // the end of each valid session, by token
 }
@@ -44,7 +45,7 @@ func (s *issuing) client(t *testing.T, addrs ...string) *client.Client {
 
 func (s *issuing) RoundTrip(q *http.Request) (*http.Response, error) {
 	takes, w := 10*time.Millisecond, httptest.NewRecorder()
-	if q.URL.Host == "hung" {
+	if q.URL.Host == "hung" || (q.URL.Host == "balancer" && !s.balanced.Swap(true)) {
 		takes = time.Hour
 	}
 	select {
@@ -132,16 +133,27 @@ func TestLoginOutlastsTheCallThatStartedIt(t *testing.T) {
 }
 
 func TestHungNodeDoesNotHoldUpALogin(t *testing.T) {
-	for _, limit := range []time.Duration{200 * time.Millisecond, time.Minute} {
-		withIssuing(t, func(t *testing.T, s *issuing) {
-			go decryptWithin(t.Context(), s.client(t, "http://hung"), time.Hour)
-			synctest.Wait()
-			began := time.Now()
-			if s.crowd(t, s.client(t, "http://hung", "http://a"), limit, 1); time.Since(began) > time.Second {
-				t.Errorf("took %v", time.Since(began))
-			}
-		})
+	for _, limit := range []time.Duration{200 * time.Millisecond, 2 * time.Second} {
+		for _, addrs := range [][]string{{"http://hung", "http://a"}, {"http://balancer"}} {
+			withIssuing(t, func(t *testing.T, s *issuing) {
+				c := s.client(t, addrs...)
+				go decryptWithin(t.Context(), s.client(t, "http://hung"), time.Hour)
+				synctest.Wait()
+				go decryptWithin(t.Context(), c, time.Hour)
+				synctest.Wait()
+				s.crowd(t, c, limit, 1)
+			})
+		}
 	}
+}
+
+func TestLoginMayTakeLongerThanAnyCall(t *testing.T) {
+	withIssuing(t, func(t *testing.T, s *issuing) {
+		c := s.client(t, "http://a")
+		decryptWithin(t.Context(), c, 5*time.Millisecond)
+		time.Sleep(time.Second)
+		s.crowd(t, c, 15*time.Millisecond, 1)
+	})
 }
 
 func TestSessionIsRenewedInTheBackground(t *testing.T) {

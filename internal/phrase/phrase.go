@@ -14,7 +14,7 @@ const (
 	NoSimilarRoute   = " GET" // follows NoRoute and a period, unless the path is a misspelling of a route
 	UnknownMember    = "unknown member"
 	UnknownParameter = "no query parameter"
-	NotTrusted       = "not trusted"            // auth/oidc may not import this package, so a test compares the two
+	NotTrusted       = "not trusted"            // auth/oidc and api/client may not import this, and have copies
 	PathInUse        = "path is already in use" // Vault's wording, for its clients
 )
 
