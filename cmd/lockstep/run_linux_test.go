@@ -94,6 +94,11 @@ func TestRunKeepsCredentials(t *testing.T) {
 		t.Errorf("the program inherits %s", out)
 	}
 
+	root.does("secret put kv/b LOCKSTEP_ADDR=http://elsewhere")
+	if out = root.inShell("sh", strings.Replace(run, "kv/a", "kv/b", 1)+"true"); !strings.Contains(out, "status 1") {
+		t.Errorf("with a field that redirects the credentials: %s", out)
+	}
+
 	out = root.inShell("sh", `umask 077; env | grep ^LOCKSTEP >key; echo "addr: $LOCKSTEP_ADDR" >profile.yaml
 		echo "credentials: key" >>profile.yaml; unset LOCKSTEP_ACCESS_KEY_ID LOCKSTEP_SECRET_ACCESS_KEY
 		lockstep run --profile ./profile.yaml --secret kv/a --keep-credentials -- echo started`)

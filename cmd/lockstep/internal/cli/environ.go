@@ -13,7 +13,7 @@ var publicVariables = []string{"LOCKSTEP_ADDR", "LOCKSTEP_CACERT", "LOCKSTEP_REG
 
 // identityVariables select the caller's identity. Key shares and the init token are not among them.
 var identityVariables = []string{idVariable, secretVariable, tokenVariable, certVariable, keyVariable, roleVariable,
-	tokenFileVariable, "LOCKSTEP_PROFILE"}
+	tokenFileVariable}
 
 // KeepingCredentials is like WithoutCredentials, but keeps the caller's credentials.
 func KeepingCredentials(environ []string) []string {

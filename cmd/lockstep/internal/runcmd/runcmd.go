@@ -34,7 +34,7 @@ Of the LOCKSTEP_* variables, the program inherits only ADDR, CACERT, REGION,
 SITE and ACCOUNT. AWS and Vault variables are inherited, unless they contain the
 credentials that 'lockstep run' itself uses. If the program calls Lockstep too,
 add --keep-credentials. It then also inherits all variables with credentials,
-but not key shares or the init token.
+but not key shares or the init token, and no field may be named LOCKSTEP_*.
 
 The program receives signals directly, and its exit status is returned. The
 status is 127 if the program is not found, and 126 if it cannot be started.`,
@@ -56,6 +56,12 @@ status is 127 if the program is not found, and 126 if it cannot be started.`,
 		fields, err := readFields(cmd.Context(), a, *names)
 		if err != nil {
 			return err
+		}
+		for _, f := range fields {
+			if *keep && strings.HasPrefix(strings.ToUpper(f.Name), "LOCKSTEP_") {
+				return fmt.Errorf("the field %q could replace the program's credentials, or send them elsewhere: "+
+					"remove the field, or omit --keep-credentials", f.Name)
+			}
 		}
 		return StartError{args[0], start(path, args, inherited(a, *keep), fields)}
 	}
