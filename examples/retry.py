@@ -20,6 +20,7 @@ TLS = ssl.create_default_context(cafile=os.environ.get("LOCKSTEP_CACERT") or Non
 LOGIN = f"{os.environ['LOCKSTEP_ACCESS_KEY_ID']}:{os.environ['LOCKSTEP_SECRET_ACCESS_KEY']}"
 RETRY_CODES = ("conflict", "custom_key_store_failed", "issuer_unreachable")
 ROUNDS = 6
+DOUBT = "An earlier attempt may have applied the write.\n"
 
 
 def send(request: urllib.request.Request) -> tuple[int, http.client.HTTPMessage, bytes]:
@@ -47,6 +48,7 @@ def post(path: str, body: dict[str, Any], idempotency_key: str) -> dict[str, Any
         "Idempotency-Key": idempotency_key,  # the same for all attempts
     }
     problems: dict[str, str] = {}
+    doubt = ""
     pause = 0.0
     for round_number in range(ROUNDS):
         time.sleep(pause)
@@ -56,12 +58,15 @@ def post(path: str, body: dict[str, Any], idempotency_key: str) -> dict[str, Any
                 status, meta, answer = send(urllib.request.Request(node + path, json.dumps(body).encode(), headers))
             except (OSError, http.client.HTTPException) as lost:
                 problems[node] = f"{node}: {lost}"
+                doubt = DOUBT
                 continue
             if status < 300:
                 return json.loads(answer)
             problems[node] = f"{node}: status {status}: {answer.decode(errors='replace').strip()}"
             if status < 500 and status != 429 and error_code(answer) not in RETRY_CODES:
-                sys.exit("\n".join(problems.values()))  # Another node would say the same.
+                sys.exit(doubt + "\n".join(problems.values()))  # Another node would say the same.
+            if status >= 500:
+                doubt = DOUBT
             if (retry_after := meta.get("Retry-After", "")).isdigit():
                 pause = max(pause, int(retry_after))
     sys.exit("\n".join(["No attempt succeeded, but the write may have been applied.", *problems.values()]))

@@ -128,7 +128,7 @@ func TestPodByThePage(t *testing.T) {
 	}
 	serves("at first")
 
-	login := manual.Blocks(t, restPage, "Logging in from a pod")[0]
+	login := manual.Blocks(t, restPage, "Connecting")[2] + manual.Blocks(t, restPage, "Logging in from a pod")[0]
 	said := bash(t, dir, pod, login+`api /v1/secrets/kv%2Fshop%2Fenv/value | jq -r '.value | @base64d'`)
 	if !strings.Contains(said, "API_PASSWORD") {
 		t.Errorf("the page's login: %s", said)

@@ -168,9 +168,14 @@ func followRESTPage(t *testing.T, c *setupCluster) []string {
 	if said[0] != dataKey || said[1] != version || said[2] != dataKey || said[3] == version {
 		t.Errorf("the data key %s of version %s, before and after re-encryption: %q", dataKey, version, said)
 	}
-	otherRecord := strings.NewReplacer(`"17"`, `"18"`, ".plaintext", ".error.code || true").Replace(envelope[1])
-	if said := asUser(stored + otherRecord); !slices.Equal(said, []string{"invalid_ciphertext"}) {
+	otherRecord := strings.NewReplacer(`"17"`, `"18"`).Replace
+	refusal := func(script string) string { return fmt.Sprint(asUser("set +e; exec 2>&1\n" + script + "\ntrue")) }
+	if said := refusal(stored + otherRecord(envelope[1])); !strings.Contains(said, "invalid_ciphertext") {
 		t.Errorf("with another context: %q", said)
+	}
+	after := refusal(stored + otherRecord(rotation[1]) + "echo wrapped=$wrapped")
+	if !strings.Contains(after, strings.TrimSpace(stored)) {
+		t.Errorf("a failed re-encryption has lost the data key: %q", after)
 	}
 	secrets := manual.Blocks(t, restPage, "Secrets")
 	if said := asUser(secrets[0]); !slices.Equal(said, []string{"example"}) {
@@ -189,7 +194,7 @@ func followRESTPage(t *testing.T, c *setupCluster) []string {
 	if said := asUser("echo invoice >invoice.pdf\n" + signing[1]); !slices.Equal(said, []string{"Verified", "OK"}) {
 		t.Errorf("the signature: %q", said)
 	}
-	if said := asUser("api /v1/keys -d {} | jq -r .error.code || true"); !slices.Contains(said, "access_denied") {
+	if said := refusal("api /v1/keys -d {}"); !strings.Contains(said, "access_denied") {
 		t.Errorf("the user creates a key: %q", said)
 	}
 	return user
