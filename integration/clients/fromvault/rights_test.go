@@ -205,10 +205,9 @@ func (q trial) isNamedBy(remark string) bool {
 	return regexp.MustCompile("^" + path + "/?$").MatchString(q.path)
 }
 
-// compare sends every trial to both servers. No remark excuses a request that only the cluster allows.
-func (w *rightsWorld) compare(role string) {
+// compareCallers sends every trial to both servers. No remark excuses a request that only the cluster allows.
+func (w *rightsWorld) compareCallers(role string, callers ...side) {
 	roots := []side{w.bao, sideOf(w.cluster)}
-	callers := []side{w.login(roots[0], role), w.login(roots[1], role)}
 	for _, q := range w.trials {
 		var status [2]int
 		for i, caller := range callers {
@@ -230,6 +229,12 @@ func (w *rightsWorld) compare(role string) {
 			w.t.Errorf("%s, %s on %s: %d in OpenBao, %d here", role, q.capability, q.path, status[0], status[1])
 		}
 	}
+}
+
+// compare is compareCallers for a migrated role, which also must not reach the copies of a key.
+func (w *rightsWorld) compare(role string) {
+	callers := []side{w.login(w.bao, role), w.login(sideOf(w.cluster), role)}
+	w.compareCallers(role, callers...)
 	there, _ := callers[0].send("PUT", "transit/sign/b", object{"input": encoded})
 	if here, _ := callers[1].send("PUT", "transit/sign/b-v1", object{"input": encoded}); here == 200 && there != 200 {
 		w.t.Errorf("%s signs with a copy of a key that it may not use", role)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd/vaultdraft"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -30,6 +31,9 @@ func (a commands) inlinePut(k *identityKind) *cobra.Command {
 	return cli.Command(a.App, cmd, k.putInline, r, func(args []string) (err error) {
 		r.Name, r.PolicyName = args[0], args[1]
 		r.PolicyDocument, err = a.ReadPolicyFor(policy.IdentityPolicy, optionalArg(args, 2))
+		if vaultdraft.IsPolicy(string(r.PolicyDocument)) {
+			return errVaultPolicy
+		}
 		return err
 	}, cli.PrintSentence(func() string { return r.Name + " has the policy " + r.PolicyName + "." }))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/auth/vocabulary"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd/vaultdraft"
 )
 
 // problem is one lint finding, at a position in a file.
@@ -69,6 +70,9 @@ func (a commands) runLint(file, kind string) error {
 			fmt.Fprintf(w, "%s:%d:%d: %s%s\n", p.File, p.Line, p.Column, severity, p.Message)
 		}
 	})
+	if err == nil && wrong && vaultdraft.IsPolicy(string(text)) {
+		return errVaultPolicy
+	}
 	if err == nil && wrong {
 		err = fmt.Errorf("%s is not a valid %s policy", file, kind)
 	}

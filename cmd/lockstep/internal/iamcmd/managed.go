@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/auth/builtin"
-	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -37,16 +36,17 @@ func describePolicy(w io.Writer, answer *kms.PolicyAnswer) {
 func (a commands) policyCreate() *cobra.Command {
 	r := &kms.CreatePolicyRequest{}
 	cmd := &cobra.Command{Use: "create NAME [FILE]", Short: "Create a managed policy", Args: cli.Between(1, 2, "NAME", "FILE"),
-		Long: "Creates a managed policy from the JSON document in FILE or on standard input.",
+		Long: "Creates a managed policy from the JSON document in FILE or on standard input." + vaultPolicyHelp,
 		Example: `  lockstep policy create use-app policy.json --description "invoices"
-  lockstep policy create use-app < policy.json`}
+  lockstep policy create use-app < policy.json
+  lockstep policy create concourse concourse-policy.hcl`}
 	cmd.Flags().StringVar(&r.Description, "description", "", "description of the policy")
 	pathVar(cmd, &r.Path)
 	tagVar(cmd, &r.Tags)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicy, (*client.Client).CreatePolicy), r,
 		func(args []string) (err error) {
 			r.Name = args[0]
-			r.PolicyDocument, err = a.ReadPolicyFor(policy.IdentityPolicy, optionalArg(args, 1))
+			r.PolicyDocument, err = a.readManagedPolicy(cmd.Context(), optionalArg(args, 1))
 			return err
 		}, describePolicy)
 }
@@ -149,14 +149,15 @@ func printPolicyVersions(w io.Writer, versions ...kms.PolicyVersionEntry) {
 func (a commands) versionCreate() *cobra.Command {
 	r := &kms.CreatePolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "create POLICY [FILE]", Short: "Create a new version of a managed policy",
-		Args:    cli.Between(1, 2, "POLICY", "FILE"),
-		Long:    "Creates a version of a managed policy from the JSON document in FILE or on standard input.",
+		Args: cli.Between(1, 2, "POLICY", "FILE"),
+		Long: "Creates a version of a managed policy from the JSON document in FILE or on standard input." +
+			vaultPolicyHelp,
 		Example: "  lockstep policy version create " + examplePolicyARN + " policy.json --set-default --wait all"}
 	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make the new version the default")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r,
 		func(args []string) (err error) {
 			r.PolicyARN = args[0]
-			r.PolicyDocument, err = a.ReadPolicyFor(policy.IdentityPolicy, optionalArg(args, 1))
+			r.PolicyDocument, err = a.readManagedPolicy(cmd.Context(), optionalArg(args, 1))
 			return err
 		}, func(w io.Writer, answer *kms.PolicyVersionAnswer) { printPolicyVersions(w, answer.PolicyVersion) })
 }

@@ -118,6 +118,11 @@ func whyNarrower(rules []rule, q probe) string {
 	return "is refused in Lockstep, wholly or in part, since the policies are too long"
 }
 
+const (
+	outcomeNoEquivalent = "has no equivalent"
+	outcomeSomeEngines  = "is drafted only for the engines that Lockstep supports"
+)
+
 // checkRule remarks on what no probe shows: the parts of a rule that have no equivalent.
 func (d *drafter) checkRule(r rule, found *differences) {
 	r.path = r.written()
@@ -140,13 +145,13 @@ func (d *drafter) checkRule(r rule, found *differences) {
 				"claim without slashes has the value, use 'lockstep role update --claim-tag' and "+
 				"${aws:PrincipalTag/TAG}", c)
 		case i < 0 && slices.ContainsFunc(d.areas, func(a area) bool { return a.guarded.overlap(c, r.pattern) }):
-			found.add(r.path, "is drafted only for the engines that Lockstep supports", c)
+			found.add(r.path, outcomeSomeEngines, c)
 		case i >= 0 && d.areas[i].Engine == appRoles && r.pattern.overlaps(parsePattern(d.areas[i].Path+"/role/+")):
 			found.add(r.path, "does not manage the roles themselves in Lockstep", c)
 		case i >= 0 && d.areas[i].Engine == tokenStore && d.areas[i].missing.overlap(c, r.pattern):
 			found.add(r.path, "does not cover token roles, orphans, tidying or listing accessors in Lockstep", c)
 		case i < 0, c == "scan", d.areas[i].singlesOut(d.areas[i].missing, c, r):
-			found.add(r.path, "has no equivalent", c)
+			found.add(r.path, outcomeNoEquivalent, c)
 		}
 	}
 }

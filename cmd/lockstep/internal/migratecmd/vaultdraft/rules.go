@@ -26,6 +26,7 @@ type rule struct {
 	pattern      pattern
 	capabilities []string
 	limits       []string // the names of the block's other members, each of which narrows what it allows
+	unknown      []string // a value of the member "policy" that Vault refuses
 	hasTemplate  bool
 	original     string // the path before its templates were bound, or ""
 }
@@ -68,6 +69,9 @@ func parseRules(text string) (rules []rule, err error) {
 		r := rule{path: path, pattern: parsePattern(path),
 			hasTemplate:  strings.Contains(markTemplates(path), templateMark),
 			capabilities: slices.Concat(known.Capabilities, oldCapabilities[known.Policy])}
+		if known.Policy != "" && oldCapabilities[known.Policy] == nil {
+			r.unknown = []string{"policy = " + known.Policy}
+		}
 		for _, name := range slices.Sorted(maps.Keys(members)) {
 			if name != "policy" && name != "capabilities" && name != "comment" {
 				r.limits = append(r.limits, name)

@@ -1,7 +1,7 @@
 // Package vaultdraft translates Vault's policies and roles into a script that creates their equivalents in a cluster.
 //
 // The script is a draft for a person to read, and this package changes nothing. It leaves out what it cannot express,
-// compares its result with Vault's rules, and remarks on every difference.
+// compares its result with Vault's rules, and remarks on every difference. TranslateFile does so for a single policy.
 package vaultdraft
 
 import "fmt"
@@ -21,6 +21,7 @@ type Mount struct {
 	Path   string // without slashes at its ends
 	Engine Engine
 
+	IsImplicit     bool              // It is not enabled, but a policy file names it.
 	IsVersion2Here bool              // It is KV version 1 in Vault, but the cluster has it as version 2.
 	NoUpsert       bool              // Vault's encrypt creates no keys.
 	Keys           map[string]string // the types of Vault's transit keys by their names; "" if a type is unknown

@@ -1,0 +1,98 @@
+package iamcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd/vaultdraft"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+const vaultPolicyHelp = `
+
+FILE can also be a Vault policy, in HCL or JSON. It is translated for the Vault
+API, the enabled mounts, transit, and the KV version 2 mounts that it names. The
+command lists the rules that it leaves out. Translating needs vault:ListMounts.`
+
+var errVaultPolicy = errors.New("this is a Vault policy: translate it with 'lockstep policy create NAME FILE'")
+
+// readManagedPolicy returns the document in a file, or the translation of the Vault policy in it.
+func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.PolicyDocument, error) {
+	source, err := a.ReadPolicyFor(policy.IdentityPolicy, file)
+	if err != nil || !vaultdraft.IsPolicy(string(source)) {
+		return source, err
+	}
+	d, err := a.describeMounts(ctx)
+	if err != nil {
+		return "", fmt.Errorf("listing the mounts, to translate the Vault policy: %w", err)
+	}
+	t, err := d.TranslateFile(string(source))
+	if err != nil {
+		if file == "" || file == "-" {
+			file = "the input"
+		}
+		return "", fmt.Errorf("nothing was stored, because %s %w", file, err)
+	}
+
+	var mounts []string
+	for _, m := range t.Mounts {
+		kind := map[vaultdraft.Engine]string{vaultdraft.KV: "KV version 2", vaultdraft.KVVersion1: "KV version 1"}
+		name := cmp.Or(kind[m.Engine], "transit")
+		if m.IsImplicit {
+			name = "not enabled, so taken for " + name
+		}
+		mounts = append(mounts, m.Path+"/ ("+name+")")
+	}
+	a.Remark(fmt.Sprintf("The Vault policy was translated for %s. Its permissions apply only to the Vault API, in %s. "+
+		"After you enable or change a mount, translate the file again with 'lockstep policy version create "+
+		"--set-default'.", cmp.Or(strings.Join(mounts, ", "), "no mount"), cmp.Or(d.Region, "every region")))
+	for _, remark := range t.Remarks {
+		a.Remark("Warning: " + remark)
+	}
+	overlap := "Attached policies add up. Unlike in Vault, a denial or a more specific path in one does not limit " +
+		"another, so put overlapping rules in one file."
+	if len(t.Denials) > 0 {
+		overlap += " Another policy can still allow " + strings.Join(t.Denials, ", ") + "."
+	}
+	a.Remark(overlap)
+	return kms.PolicyDocument(t.Document), nil
+}
+
+// describeMounts returns a draft for the caller's account and region, with its enabled and transit mounts.
+func (a commands) describeMounts(ctx context.Context) (*vaultdraft.Draft, error) {
+	c, err := a.Connect()
+	if err != nil {
+		return nil, err
+	}
+	caller, err := c.GetCallerIdentity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d := &vaultdraft.Draft{Account: caller.Account, Region: caller.Region}
+	d.Partition, _, _ = strings.Cut(strings.TrimPrefix(caller.ARN, "arn:"), ":")
+
+	r := &kms.ListMountsRequest{}
+	next := func(page *kms.ListMountsAnswer) string { return page.NextMarker }
+	for page, err := range cli.Pages(ctx, c, (*client.Client).ListMounts, r, &r.Marker, next) {
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range page.Mounts {
+			switch {
+			case m.Type == kms.MountTransit:
+				d.Mounts = append(d.Mounts, vaultdraft.Mount{Path: m.Path, Engine: vaultdraft.Transit})
+			case m.KVVersion == 1:
+				d.Mounts = append(d.Mounts, vaultdraft.Mount{Path: m.Path, Engine: vaultdraft.KVVersion1})
+			case m.EnabledAt != nil:
+				d.Mounts = append(d.Mounts, vaultdraft.Mount{Path: m.Path, Engine: vaultdraft.KV})
+			}
+		}
+	}
+	return d, nil
+}

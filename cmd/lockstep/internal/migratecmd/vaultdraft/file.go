@@ -1,0 +1,190 @@
+package vaultdraft
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl"
+	"github.com/hashicorp/hcl/hcl/ast"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// This file translates one policy that comes from a file instead of a Vault. No Vault has checked its spelling, or can
+// tell which engines its paths belong to.
+
+var (
+	hclPath  = regexp.MustCompile(`(?m)^\s*(/\*.*\*/\s*)?path\s*["“{]`)
+	jsonPath = regexp.MustCompile(`(?s)^\s*\{.*"path"\s*:`)
+	iamName  = regexp.MustCompile(`"(Version|Statement|Effect)"\s*:`)
+)
+
+// IsPolicy reports whether text is meant as a Vault policy, in HCL or JSON, and not as an IAM document.
+func IsPolicy(text string) bool {
+	return hclPath.MatchString(text) || (jsonPath.MatchString(text) && !iamName.MatchString(text))
+}
+
+// Translation is the equivalent of a policy file.
+type Translation struct {
+	Document string
+	Mounts   []Mount  // those in which it grants something
+	Denials  []string // the paths that the file denies
+	Remarks  []string // where it differs from the file
+}
+
+// TranslateFile translates a policy for d.Mounts, and for the implicit KV mounts that it names. The error completes a
+// sentence about the file.
+func (d *Draft) TranslateFile(source string) (*Translation, error) {
+	// To the parser, a comment that ends in a lone carriage return would include the rules after it.
+	source = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(source)
+	rules, err := parseRules(source)
+	if err == nil {
+		err = checkSpelling(source, rules)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("is not a valid Vault policy: %w", err)
+	}
+	if rules = combine(rules); len(rules) > maxRules {
+		return nil, errTooLong
+	}
+	result := &Translation{}
+	for _, r := range rules {
+		if strings.Contains(r.path, "{{") {
+			return nil, fmt.Errorf("has a template in the path %q: replace it with a name, or write an IAM policy "+
+				"that uses a claim tag (see 'lockstep role create --help')", r.path)
+		}
+		if slices.Contains(r.capabilities, "deny") {
+			result.Denials = append(result.Denials, r.path)
+		}
+		d.addImplicitMount(r)
+	}
+
+	t, found := drafter{d, d.areas(), nil}, newDifferences()
+	documents := pack(t.statements(rules))
+	if len(documents) > 1 {
+		return nil, errTooLong
+	}
+	for _, r := range rules {
+		t.checkFileRule(r, found)
+	}
+	usable := t.check(rules, documents, found)
+	result.Remarks = found.remarks()
+	if !usable || documents == nil {
+		return nil, errors.New(strings.Join(append([]string{"grants nothing on keys or secrets. Every token can " +
+			"look up, renew and revoke itself without a policy, and a denial needs the rule that it limits in the " +
+			"same file."}, result.Remarks[:min(3, len(result.Remarks))]...), " "))
+	}
+
+	for _, a := range t.areas[:len(d.Mounts)] {
+		if len((&drafter{d, []area{a}, nil}).statements(rules)) > 0 {
+			result.Mounts = append(result.Mounts, a.Mount)
+		}
+	}
+	lines, _ := json.MarshalIndent(documents[0], "", "  ") // A Document has only strings.
+	result.Document = string(lines)
+	return result, nil
+}
+
+var errTooLong = errors.New("needs more than one managed policy: use wildcards, or split it by mount, so that each " +
+	"file has all rules for its paths")
+
+// The names that Vault or OpenBao accepts in a rule.
+var (
+	knownCapabilities = append(strings.Fields("deny sudo scan subscribe recover"), allCapabilities...)
+	knownLimits       = strings.Fields(`allowed_parameters denied_parameters required_parameters min_wrapping_ttl
+		max_wrapping_ttl mfa_methods control_group subscribe_event_types pagination_limit expiration
+		list_scan_response_keys_filter_path`)
+)
+
+// checkSpelling refuses what Vault would, because a misspelled denial must not be skipped. parseRules has passed.
+func checkSpelling(source string, rules []rule) error {
+	if jsonPath.MatchString(source) { // The library accepts JSON that was cut short.
+		if err := json.Unmarshal([]byte(source), new(any)); err != nil {
+			return err
+		}
+	}
+	file, err := hcl.Parse(source)
+	if err != nil {
+		return err
+	}
+	for _, item := range file.Node.(*ast.ObjectList).Items {
+		if key := item.Keys[0].Token.Value(); key != "path" && key != "name" {
+			return fmt.Errorf(`it has %q where "path" is expected`, key)
+		}
+	}
+	for _, r := range rules {
+		for _, c := range r.capabilities {
+			if !slices.Contains(knownCapabilities, c) {
+				return fmt.Errorf("the path %q has the unknown capability %q", r.path, c)
+			}
+		}
+		for _, name := range slices.Concat(r.limits, r.unknown) {
+			if !slices.Contains(knownLimits, name) {
+				return fmt.Errorf("the path %q has the unknown setting %q", r.path, name)
+			}
+		}
+		if strings.Contains(r.path, "+*") {
+			return fmt.Errorf("the path %q contains +*", r.path)
+		}
+	}
+	return nil
+}
+
+// mountName does not match the placeholders of a guide, such as <mount>.
+var mountName = regexp.MustCompile(`^\w[\w.@=-]*$`)
+
+// otherEngines matches the usual paths of the engines that are not KV.
+var otherEngines = regexp.MustCompile(`^(pki|database|db|ssh|aws|azure|gcp|gcpkms|alicloud|consul|nomad|rabbitmq|` +
+	`totp|ldap|openldap|ad|kubernetes|kmip|keymgmt|transform|transit|terraform|mongodbatlas)([-_].*)?$`)
+
+// addImplicitMount adds the KV mount that a rule names literally, if the rule is in no other mount.
+func (d *Draft) addImplicitMount(r rule) {
+	first := r.pattern.segments[0]
+	isInside := func(m Mount) bool { return strings.HasPrefix(r.path+"/", m.Path+"/") }
+	if first.isPrefix || kms.IsReservedMount(first.text) || slices.ContainsFunc(d.Mounts, isInside) {
+		return
+	}
+	rest := strings.TrimPrefix(r.path, first.text)
+	looksLikeKV := strings.HasPrefix(rest, "/data/") || strings.HasPrefix(rest, "/metadata/")
+	if mountName.MatchString(first.text) && (looksLikeKV || !otherEngines.MatchString(first.text)) {
+		d.Mounts = append(d.Mounts, Mount{Path: first.text, Engine: KV, IsImplicit: true})
+	}
+}
+
+// fileWording replaces the outcomes that speak of a migration.
+var fileWording = map[string]string{
+	outcomeNoEquivalent: "is left out, since it is not a supported path of a KV or transit mount",
+	outcomeSomeEngines:  "applies only to the KV and transit mounts that are enabled or named in the file",
+}
+
+// checkFileRule is checkRule for a file. It also remarks on a rule that matches nothing, which in a migration would
+// have matched nothing before.
+func (d *drafter) checkFileRule(r rule, found *differences) {
+	own := newDifferences()
+	d.checkRule(r, own)
+	for at, capabilities := range own.capabilities {
+		found.add(at[0], cmp.Or(fileWording[at[1]], at[1]), capabilities...)
+	}
+
+	isServed := func(c string) bool {
+		return unguarded.overlap(c, r.pattern) || slices.ContainsFunc(d.areas, func(a area) bool {
+			return a.guarded.overlap(c, r.pattern) || a.open.overlap(c, r.pattern) ||
+				(c == "list" && a.guarded.overlap(c, parsePattern(r.path+"/")))
+		})
+	}
+	granted := slices.DeleteFunc(slices.Clone(allCapabilities), func(c string) bool { return !r.allows(c) })
+	i := slices.IndexFunc(d.areas, func(a area) bool { return a.whole.includes(r.pattern) })
+	switch {
+	case len(own.capabilities) > 0 || len(granted) == 0 || slices.ContainsFunc(granted, isServed):
+	case i >= 0 && d.areas[i].Engine == KV:
+		found.add(r.path, "matches nothing, since "+d.areas[i].Path+"/ is KV version 2, whose paths continue with "+
+			"data/ or metadata/. For KV version 1 or transit, first run 'lockstep mount enable'", granted...)
+	case !strings.HasPrefix(r.path, "sys/") || strings.HasPrefix(r.path, "sys/wrapping/"):
+		found.add(r.path, fileWording[outcomeNoEquivalent], granted...)
+	}
+}

@@ -1,0 +1,134 @@
+package vaultdraft
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/auth/policy"
+)
+
+func newFileDraft() *Draft {
+	return &Draft{Partition: "aws", Account: "111122223333", Region: "us-east-1", Mounts: []Mount{
+		{Path: "old", Engine: KVVersion1}, {Path: "team/kv", Engine: KV}, {Path: "transit", Engine: Transit}}}
+}
+
+// fileOf returns a policy that has a block for each "PATH CAPABILITIES [MEMBER]" in a list with semicolons.
+func fileOf(rules string) (source string) {
+	d := newDraft()
+	roleWith(d, rules)
+	for _, p := range d.Policies {
+		source += p.source + "\n"
+	}
+	return source
+}
+
+func TestIsPolicy(t *testing.T) {
+	for text, want := range map[string]bool{
+		"# \"Version\": 2\npath \"a\" {}": true, `/* a */ path "a" {`: true, `{"name": "a", "path": {`: true,
+		`{"Version": "2012-10-17", "path": "/"}`: false, `{"Statment": [{"vault:Path": "a"}]}`: false, "{": false,
+		"Version: 2012-10-17\npath: a": false, "// the path \"a\"\n{}": false,
+	} {
+		if IsPolicy(text) != want {
+			t.Errorf("%q: want %t", text, want)
+		}
+	}
+}
+
+func TestTranslateFile(t *testing.T) {
+	for _, c := range []struct{ rules, mounts, allowed, refused, remark string }{
+		{"secret/* read; secret/data/a deny", "secret", "read:secret/data/b", "read:secret/data/a", ""},
+		{"+/data/* read; shop/data/a update", "old shop", "read:shop/data/b", "read:kv/data/a", "applies only to"},
+		{"team/kv/metadata list; sys/leases/renew update; auth/token/renew-self update", "team/kv",
+			"list:team/kv/metadata/", "", ""},
+		{"database/data/* read", "database", "read:database/data/a", "", ""},
+		{"old/a read; pki_int/* read", "old", "", "read:pki_int/data/a", "read on pki_int/* is left out"},
+		{"old/a read; database/creds/a read", "old", "", "", "read on database/creds/a is left out"},
+		{"old/a read; cubbyhole/* read", "old", "", "", "read on cubbyhole/* is left out"},
+		{"old/a read; secret/shop/* read", "old", "", "read:secret/data/shop/a", "secret/ is KV version 2"},
+		{"old/a read; auth/token/create deny", "old", "", "", "update on auth/token/create is ALLOWED"},
+		{`old/* update; old/a update required_parameters=["b"]`, "old", "", "update:old/a", "required_parameters"},
+		{"transit/sign/* update; transit/sign/ca deny", "transit", "update:transit/sign/ca-v2",
+			"update:transit/sign/ca", ""},
+	} {
+		d := newFileDraft()
+		got, err := d.TranslateFile(fileOf(c.rules))
+		if err != nil {
+			t.Fatalf("%s: %v", c.rules, err)
+		}
+		var mounts []string
+		for _, m := range got.Mounts {
+			mounts = append(mounts, m.Path)
+		}
+		if strings.Join(mounts, " ") != c.mounts || len(got.Remarks) != min(len(c.remark), 1) ||
+			!strings.Contains(strings.Join(got.Remarks, ""), c.remark) || strings.Contains(got.Document, "Deny") {
+			t.Errorf("%s: %+v", c.rules, got)
+		}
+
+		document, err := policy.Parse(policy.IdentityPolicy, got.Document)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.Mounts = append(d.Mounts, Mount{Path: "kv", Engine: KV}, Mount{Path: "pki_int", Engine: KV})
+		tr := drafter{d, d.areas(), nil}
+		for want, requests := range map[bool]string{true: c.allowed, false: c.refused} {
+			for request := range strings.FieldsSeq(requests) {
+				capability, path, _ := strings.Cut(request, ":")
+				i := slices.IndexFunc(tr.areas, func(a area) bool { return strings.HasPrefix(path, a.Path) })
+				if tr.allowsHere([]*policy.Document{document}, tr.areas[i], probe{capability, path}) != want {
+					t.Errorf("%s: %s is allowed: %t", c.rules, request, !want)
+				}
+			}
+		}
+	}
+}
+
+func TestFileFormsAgree(t *testing.T) {
+	want, err := newFileDraft().TranslateFile(fileOf("old/* read; old/a deny"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, source := range []string{
+		`{"path": {"old/*": {"capabilities": ["read"]}, "old/a": {"capabilities": ["deny"]}}}`,
+		`{"path": [{"old/*": {"capabilities": ["read"]}}, {"old/a": {"policy": "deny"}}]}`,
+		"path \"old/*\" { capabilities = [\"read\"] }\r# except\rpath \"old/a\" { capabilities = [\"deny\"] }\r",
+	} {
+		got, err := newFileDraft().TranslateFile(source)
+		if !IsPolicy(source) || err != nil || got.Document != want.Document {
+			t.Errorf("%q: %+v, %v", source, got, err)
+		}
+	}
+}
+
+func TestFileIsRefused(t *testing.T) {
+	broad := fileOf("old/* read")
+	for source, want := range map[string]string{
+		broad + fileOf("old/a Deny"):                          `unknown capability "Deny"`,
+		broad + `path "old/a" { policy = "denied" }`:          `unknown setting "policy = denied"`,
+		broad + `path "old/a" { capabilites = ["deny"] }`:     `unknown setting "capabilites"`,
+		broad + `paht "old/a" { capabilities = ["deny"] }`:    `"paht" where "path"`,
+		broad + fileOf("old/+* deny"):                         "contains +*",
+		broad + `path "old/a" { capabilities = ["deny"]`:      "not a valid Vault policy",
+		`{"path": {"old/*": {"capabilities": ["read"]}}`:      "not a valid Vault policy",
+		broad + fileOf("old/{{identity.entity.name}} deny"):   "has a template",
+		fileOf(repeated(91, "secret/data/%s%d read")):         "more than one managed policy",
+		fileOf("old/a deny; auth/token/renew-self update"):    "grants nothing",
+		fileOf("pki/* read,update; database/creds/shop read"): "pki/* is left out",
+		strings.Repeat(`path "a" {`, maxPolicyBrackets+1):     "too large",
+	} {
+		if got, err := newFileDraft().TranslateFile(source); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%.200s: want %s: %+v, %v", source, want, got, err)
+		}
+	}
+}
+
+func FuzzFile(f *testing.F) {
+	f.Add(fileOf("secret/+/a* read; * update; pki/data/a deny"))
+	f.Add(`{"path": {"transit/keys/a": {"capabilities": ["read"], "allowed_parameters": {"a": []}}}}`)
+	f.Fuzz(func(t *testing.T, source string) {
+		if _, err := newFileDraft().TranslateFile(source); strings.Contains(fmt.Sprint(err), "would also allow") {
+			t.Error(err)
+		}
+	})
+}
