@@ -161,7 +161,7 @@ func revokeSelf(r *request) (*response, error) {
 // createToken creates a session with the caller's own permissions, which ends no later than the caller's token.
 func createToken(r *request) (*response, error) {
 	r.forbid("a child token has the same permissions as its parent; for fewer permissions, create a "+
-		"user or a role", "policies", "entity_alias")
+		"user or a role, as with 'lockstep user create NAME --policy POLICY --access-key'", "policies", "entity_alias")
 	r.forbid("a child token is a session with a fixed expiry time", "id", "period", "num_uses", "no_parent")
 	for _, name := range []string{"display_name", "renewable", "type"} { // Vault's Go client always sends these.
 		r.has(name)

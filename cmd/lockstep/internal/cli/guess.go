@@ -42,6 +42,7 @@ var hints = []struct{ guesses, hint string }{
 	{"policy write|policy put", "use 'lockstep policy create NAME FILE'"},
 	{"policy attach", "use 'lockstep user policy attach NAME POLICY', or the same for a role or group"},
 	{"token lookup|auth whoami|get-caller-identity", "use 'lockstep whoami'"},
+	{"token create", "use 'lockstep user create NAME --policy POLICY --access-key'"},
 	{"token", "credentials come from 'lockstep access-key create USER' or 'lockstep assume-role ROLE'"},
 	{"auth can-i|can-i", "use 'lockstep policy explain' or 'lockstep who-can KEY ACTION'"},
 	{"auth", "to set up logins, run 'lockstep oidc-provider create URL'"},
