@@ -27,7 +27,7 @@ type Facts struct {
 	Key               *catalog.Key      // nil if the action does not involve a key
 	Alias             string            // the alias by which the request named the key
 	EncryptionContext map[string]string // read it only through the context method
-	Tags              map[string]string // tags of the resource, if it is not a key
+	Tags              map[string]string // tags of the resource, if it is not an existing key
 	Extra             ConditionValues   // additional condition keys of this decision
 	Simulated         bool              // whether the decision is about a simulated request rather than the call
 	// Overrides holds the condition keys that the caller of a policy simulation supplied. The map keys are case-folded

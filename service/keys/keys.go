@@ -248,7 +248,7 @@ func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
 }
 
 func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transit) (*gate.Change, error) {
-	if err := r.AllowOperation(); err != nil {
+	if err := allowCreateKey(r); err != nil {
 		return nil, err
 	}
 	k, err := newKey(r, q)
@@ -256,7 +256,7 @@ func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transi
 		return nil, err
 	}
 	k.Transit = transit
-	if err := allowTagNewKey(r, k, q.Tags); err != nil {
+	if err := allowTagNewKey(r, k, gate.Facts{Tags: q.Tags}); err != nil {
 		return nil, err
 	}
 	document, err := newPolicy(r, k, q.Policy, q.BypassPolicyLockoutSafetyCheck)
@@ -317,13 +317,22 @@ func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
 	return k, nil
 }
 
-// allowTagNewKey checks that the caller may give tags to a new key. Identity policies decide, since the key has no
+// allowCreateKey authorizes a CreateKey request or its replay. AWS lists aws:ResourceTag among the condition keys of
+// this action, so policies see the request's tags as those of the key.
+func allowCreateKey(r *gate.Request) error {
+	tags := gate.FieldOf[map[string]string](r.Call.Request, "Tags")
+	return r.Allow(&auth.Query{Resource: "*", ResourceAccount: r.Scope.Account}, gate.Facts{Tags: tags})
+}
+
+// allowTagNewKey checks that the caller may give a new key its tags. Identity policies decide, since the key has no
 // policy yet.
-func allowTagNewKey(r *gate.Request, k *kms.Key, tags map[string]string) error {
-	if len(tags) == 0 {
+func allowTagNewKey(r *gate.Request, k *kms.Key, f gate.Facts) error {
+	if len(k.Tags) == 0 {
 		return nil
 	}
-	return r.Allow(&auth.Query{Action: "kms:TagResource", Resource: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), ResourceAccount: k.Scope.Account}, gate.Facts{Region: k.Scope.Region})
+	f.Region = k.Scope.Region
+	return r.Allow(&auth.Query{Action: "kms:TagResource", Resource: kms.ARN(r.Partition, k.Scope, "key/"+k.ID),
+		ResourceAccount: k.Scope.Account}, f)
 }
 
 // newMaterialID returns 64 random hex digits.
@@ -400,7 +409,7 @@ func replayedKey(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
 		return nil, err
 	}
 	if r.Op == kms.OpCreateKey {
-		err = r.AllowOperation()
+		err = allowCreateKey(r)
 	} else {
 		_, err = r.UseKey(kms.KeyRef{ID: k.ID, Scope: k.Scope}, r.Op.Action, nil)
 	}

@@ -143,7 +143,7 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	slices.Sort(regions)
 	together := &kms.MultiRegion{Primary: k.Scope.Region, Regions: regions}
 	replica.MultiRegion = together
-	if err := allowTagNewKey(r, &replica, q.Tags); err != nil {
+	if err := allowTagNewKey(r, &replica, gate.Facts{}); err != nil {
 		return nil, err
 	}
 	document, err := newPolicy(r, &replica, q.Policy, q.BypassPolicyLockoutSafetyCheck)
