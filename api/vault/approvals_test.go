@@ -42,7 +42,8 @@ var harmlessRequests = map[string]string{
 		auth/token/revoke-self auth/token/lookup auth/token/renew auth/token/revoke auth/token/lookup-accessor
 		auth/token/renew-accessor auth/token/revoke-accessor auth/approle/login auth/approle/role/r/secret-id
 		auth/approle/role/r/custom-secret-id auth/approle/role/r/secret-id/lookup auth/approle/role/r/secret-id/destroy
-		auth/approle/role/r/secret-id-accessor/lookup auth/approle/role/r/secret-id-accessor/destroy`,
+		auth/approle/role/r/secret-id-accessor/lookup auth/approle/role/r/secret-id-accessor/destroy
+		sys/leases/renew/a sys/leases/revoke/a`,
 	remove: `auth/approle/role/r/secret-id/destroy auth/approle/role/r/secret-id-accessor/destroy`,
 }
 

@@ -54,6 +54,8 @@ var capabilities = map[string]needs{
 	"sys/internal/ui/mounts":            {"read": ""},
 	"sys/internal/ui/mounts/{path...}":  {"read": ""},
 	"sys/capabilities-self":             {"update": ""},
+	"sys/leases/renew/{lease...}":       {"update": ""},
+	"sys/leases/revoke/{lease...}":      {"update": ""},
 	"sys/tools/hash/{hash?}":            {"update": ""},
 	"sys/tools/random/{bytes?}":         {"update": "kms:GenerateRandom"},
 	"sys/tools/random/{source}/{bytes}": {"update": "kms:GenerateRandom"},

@@ -54,7 +54,8 @@ type Door struct {
 
 // allRoutes returns the routes in the order in which they are matched.
 func allRoutes() []route {
-	return slices.Concat(systemRoutes, mountRoutes, toolRoutes, tokenRoutes, transitRoutes, hashRoutes, kvRoutes)
+	return slices.Concat(systemRoutes, mountRoutes, toolRoutes, leaseRoutes, tokenRoutes, transitRoutes, hashRoutes,
+		kvRoutes)
 }
 
 // New returns the door.
@@ -66,13 +67,14 @@ func New(c Config) *Door {
 // Handler returns the handler of the door's listener.
 func (d *Door) Handler() http.Handler { return d.shared.HandlerWith(http.HandlerFunc(d.serve), d.fail) }
 
-// The HTTP methods of Vault's operations. POST is treated as PUT, and GET with ?list=true as LIST.
+// The HTTP methods of Vault's operations. POST is treated as PUT, and GET with ?list=true or ?scan=true as LIST or SCAN.
 const (
 	read   = http.MethodGet
 	write  = http.MethodPut
 	patch  = http.MethodPatch
 	remove = http.MethodDelete
 	list   = "LIST"
+	scan   = "SCAN" // OpenBao's recursive listing
 )
 
 // handler serves one HTTP method of one path. A nil response means status 204.
@@ -125,6 +127,9 @@ func verbOf(q *http.Request) string {
 	case http.MethodPost:
 		return write
 	case http.MethodGet, http.MethodHead:
+		if scanning, _ := strconv.ParseBool(queryValue(q, "scan")); scanning {
+			return scan
+		}
 		if listing, _ := strconv.ParseBool(queryValue(q, "list")); listing {
 			return list
 		}
@@ -142,6 +147,8 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	var err error
 	verb := verbOf(q)
 	switch {
+	case ok && verb == scan:
+		err = errUnsupportedListing("scan")
 	case ok && mayBeVersion1(path):
 	case len(targets) == 0:
 		err = cmp.Or(refuseAdministration(path), errUnsupportedPath())
@@ -162,6 +169,10 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	defer r.wipe()
 	r.rules.View = policyView(path, capabilityOf(verb))
 	a, err := r.dispatch(path, verb, targets)
+	// This is no route, because a route would hide an existing mount that has this name as its second segment.
+	if verb == list && r.noMount && strings.Contains(path+"/", "/detailed-metadata/") {
+		err = errUnsupportedListing("detailed-metadata")
+	}
 	if err != nil {
 		d.fail(w, q, err)
 		return

@@ -47,7 +47,7 @@ const maxDepth = 1 + validate.MaxSecretDepth
 func parseFields(body []byte) *fields {
 	f := new(fields)
 	var values map[string]jsontext.Value
-	if string(bytes.TrimSpace(body)) != "null" {
+	if text := bytes.TrimSpace(body); string(text) != "null" && !isEmptyList(text) {
 		f.firstErr = door.DecodeWithSecrets(body, &values, maxDepth)
 	}
 	f.members = make([]field, 0, len(values))
@@ -195,17 +195,26 @@ func (f *fields) parseNumber(name, s string, otherwise int) int {
 
 const day = 24 * time.Hour
 
-// duration parses a field as a number of seconds, a number of days such as "90d", or a Go duration.
-func (f *fields) duration(name string) time.Duration {
-	s := f.text(name)
+// parseDuration parses a number of seconds, a number of days such as "90d", or a Go duration. An empty text is zero.
+func parseDuration(s string) (_ time.Duration, ok bool) {
 	if n, err := strconv.ParseUint(s, 10, 31); err == nil || s == "" {
-		return time.Duration(n) * time.Second
+		return time.Duration(n) * time.Second, true
 	}
 	if n, err := strconv.ParseUint(strings.TrimSuffix(s, "d"), 10, 16); err == nil {
-		return time.Duration(n) * day
+		return time.Duration(n) * day, true
 	}
 	d, err := time.ParseDuration(s)
-	if err != nil || d < 0 {
+	return d, err == nil && d >= 0
+}
+
+func isZeroDuration(s string) bool {
+	d, ok := parseDuration(s)
+	return ok && d == 0
+}
+
+func (f *fields) duration(name string) time.Duration {
+	d, ok := parseDuration(f.text(name))
+	if !ok {
 		f.refuse("%s must be a duration such as 3600, 20m or 90d", name)
 		return 0
 	}
@@ -240,11 +249,16 @@ func (f *fields) canonicalBase64(name string) string {
 // clients send every parameter, even those they do not use.
 func (f *fields) forbid(why string, names ...string) {
 	for _, name := range names {
-		if v := f.raw(name); v != nil && !isEmpty(bytes.Trim(v, `"`)) {
+		v := bytes.Trim(f.raw(name), `"`)
+		isZero := slices.Contains(forbiddenDurations, name) && isZeroDuration(string(v))
+		if !isZero && !isEmpty(v) {
 			f.refuse("%s is not supported: %s", name, why)
 		}
 	}
 }
+
+// forbiddenDurations lists the fields in which forbid takes "0h" for empty. Elsewhere it could be a policy's name.
+var forbiddenDurations = []string{"delete_version_after", "period"}
 
 func isEmpty(value []byte) bool {
 	return isEmptyCollection(value) || len(value) <= len("false") &&
@@ -257,6 +271,9 @@ func isEmptyCollection(v []byte) bool {
 	return end > 0 && (v[0] == '[' && v[end] == ']' || v[0] == '{' && v[end] == '}') &&
 		len(bytes.TrimSpace(v[1:end])) == 0
 }
+
+// isEmptyList reports whether v is [], which is also how PHP and Lua encode an empty map.
+func isEmptyList(v []byte) bool { return isEmptyCollection(v) && v[0] == '[' }
 
 // unknownFieldWarnings returns a warning that lists the fields that no handler has read. They are not refused, because
 // that would lock out clients that send misspelled fields.

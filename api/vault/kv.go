@@ -100,7 +100,11 @@ func readSubkeys(r *request) (*response, error) {
 
 // readVersion reads a version of an entry, and responds with what show makes of its value in the given field.
 func (r *request) readVersion(field string, show func(value []byte) *entry) (*response, error) {
-	version := r.parseNumber("version", queryValue(r.http, "version"), 0)
+	text := queryValue(r.http, "version")
+	if n, err := strconv.Atoi(text); err == nil && n < 0 { // bank-vaults asks for the latest version with -1.
+		text = ""
+	}
+	version := r.parseNumber("version", text, 0)
 	a, err := call[kms.GetSecretAnswer](r, kms.OpGetSecret, &kms.GetSecretRequest{Name: r.secretName(), Version: version})
 	if err == nil && field == "subkeys" && len(a.Value) > kms.DefaultMaxSecretValue {
 		err = r.admission.Reserve(secrets.ParseCost * len(a.Value))
@@ -257,7 +261,11 @@ func writeEntryMetadata(r *request) (*response, error) {
 		q.Metadata[name] = ""
 	}
 	_, err := call[kms.Empty](r, kms.OpUpdateSecret, q, r.auditUnknownFields)
-	return noContent(), err
+	a := noContent()
+	if isEmptyList(r.raw("custom_metadata")) {
+		a.warnings = []string{"custom_metadata was left unchanged: to remove it, send {} instead of []"}
+	}
+	return a, err
 }
 
 func patchEntryMetadata(r *request) (*response, error) {
@@ -269,16 +277,17 @@ func patchEntryMetadata(r *request) (*response, error) {
 
 // kvMount returns the request's mount. It needs no permission beyond authentication, because Percona Server would take
 // a refusal to mean that the mount is KV version 1.
-func (r *request) kvMount(options ...func(*gate.Call)) (*kms.MountAnswer, error) {
-	m, err := call[kms.MountAnswer](r, kms.OpDescribeMount, &mounts.FindRequest{Path: r.mount}, options...)
+func (r *request) kvMount(q *mounts.FindRequest, options ...func(*gate.Call)) (*kms.MountAnswer, error) {
+	m, err := call[kms.MountAnswer](r, kms.OpDescribeMount, q, options...)
 	if err == nil && m.Type != kms.MountKV {
 		return nil, kms.Errorf(kms.CodeNotFound, "unsupported path: %s/ is not a KV mount", m.Path)
 	}
 	return m, err
 }
 
+// readKVConfig reads a mount's settings. Percona Server takes the shortest path that has them for its mount.
 func readKVConfig(r *request) (*response, error) {
-	m, err := r.kvMount(allowStale)
+	m, err := r.kvMount(&mounts.FindRequest{Path: r.mount, NoBareParent: true}, allowStale)
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +300,7 @@ func writeKVConfig(r *request) (*response, error) {
 	q := &kms.UpdateMountRequest{Path: r.mount}
 	q.MaxVersions, q.CASRequired = r.retention()
 	// A stale read could show the defaults, and the change would be left out.
-	m, err := r.kvMount(r.auditUnknownFields)
+	m, err := r.kvMount(&mounts.FindRequest{Path: r.mount}, r.auditUnknownFields)
 	if err == nil && (m.MaxVersions != 0 || m.CASRequired ||
 		differs(q.MaxVersions, 0) || differs(q.CASRequired, false)) {
 		m, err = call[kms.MountAnswer](r, kms.OpUpdateMount, q, r.auditUnknownFields)

@@ -13,6 +13,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
+// errUnsupportedListing has status 400, because clients take 404 for an empty folder.
+func errUnsupportedListing(kind string) error {
+	return kms.Errorf(kms.CodeUnsupported, "%s is not supported: use LIST for the names in each folder", kind)
+}
+
 func listKeys(r *request) (*response, error) {
 	return r.listing(kms.OpListAliases,
 		&keys.TransitListRequest{Mount: r.mount, After: queryValue(r.http, "after")})

@@ -2,6 +2,8 @@ package vault
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -74,8 +76,17 @@ func optionsOf(m *kms.MountAnswer) object {
 	return options
 }
 
+// uuidOf derives a version 8 UUID from a mount's accessor, because many mounts have no record that could store one.
+func uuidOf(accessor string) string {
+	id := sha256.Sum256([]byte(accessor))
+	id[6] = id[6]&0x0f | 0x80
+	id[8] = id[8]&0x3f | 0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
+}
+
 func describeMount(m *kms.MountAnswer) object {
-	data := object{"type": m.Type, "path": m.Path + "/", "accessor": m.Type + "_" + m.Path,
+	accessor := m.Type + "_" + m.Path
+	data := object{"type": m.Type, "path": m.Path + "/", "accessor": accessor, "uuid": uuidOf(accessor),
 		"description": m.Description, "options": optionsOf(m), "config": tuningOf(m)}
 	for _, name := range mountFlags {
 		data[name] = m.Tuning[name] == "true"
@@ -294,12 +305,12 @@ func (f *fields) words(name string) (all []string) {
 }
 
 // texts returns a field that is an object of single values, and apart from them the names whose value is null. The map
-// is nil if the field is absent.
+// is nil if the field is absent, and also for [], because an empty map can remove what is stored.
 func (f *fields) texts(name string) (all map[string]string, nulls []string) {
 	var members map[string]jsontext.Value
 	v := f.raw(name)
 	switch {
-	case v == nil:
+	case v == nil || isEmptyList(v):
 		return nil, nil
 	case len(v) > maxListBytes:
 		f.refuse("%s is too long", name)

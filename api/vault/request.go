@@ -54,7 +54,7 @@ func (d *Door) newRequest(w http.ResponseWriter, q *http.Request, in *door.Admis
 	} else {
 		r.fields = parseFields(body)
 	}
-	if ttl := q.Header.Get("X-Vault-Wrap-Ttl"); ttl != "" && ttl != "0" {
+	if !isZeroDuration(q.Header.Get("X-Vault-Wrap-Ttl")) {
 		r.refuse("response wrapping is not supported: send the request without X-Vault-Wrap-TTL")
 	}
 	if namespace := strings.Trim(q.Header.Get("X-Vault-Namespace"), "/"); namespace != "" && namespace != "root" {

@@ -39,6 +39,9 @@ func health(r *request) (*response, error) {
 	return &response{status: status, noEnvelope: true, topLevel: object{
 		"initialized": h.Initialized, "sealed": h.Sealed, "standby": false, "performance_standby": false, "reason": h.Reason,
 		"server_time_utc": time.Now().Unix(), "version": apiVersion, "cluster_name": "lockstep", "cluster_id": clusterID(h),
+		// vaultrs cannot parse a response without these.
+		"replication_performance_mode": "disabled", "replication_dr_mode": "disabled", "enterprise": false,
+		"echo_duration_ms": 0, "clock_skew_ms": 0,
 	}}, nil
 }
 

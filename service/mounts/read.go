@@ -1,6 +1,7 @@
 package mounts
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -18,8 +19,9 @@ import (
 type (
 	// FindRequest asks for the mount that is at Path or contains it.
 	FindRequest struct {
-		Path   string
-		Usable bool // A mount that refuses new secrets until it is enabled does not count.
+		Path         string
+		Usable       bool // A mount that refuses new secrets until it is enabled does not count.
+		NoBareParent bool // A mount that only leads to an enabled mount inside it does not count.
 	}
 
 	// ListAllRequest asks for a Listing.
@@ -37,8 +39,8 @@ type (
 const (
 	maxListed           = 4000
 	listingBytes        = 3 << 20
-	listingBytesAnybody = 112 << 10
-	entryOverhead       = 260 // bytes that the Vault door adds to the texts of a mount
+	listingBytesAnybody = 125 << 10
+	entryOverhead       = 290 // bytes that the Vault door adds to the texts of a mount
 )
 
 func lookUp(r *gate.Request, path string) (*kms.Mount, error) {
@@ -63,10 +65,20 @@ func find(r *gate.Request, q *FindRequest) (any, error) {
 	if err == nil && q.Usable && secrets.MustBeEnabled(r, r.Scope, m) {
 		err = catalog.ErrNotFound
 	}
+	if err == nil && q.NoBareParent && isBareParent(r, m.Path) {
+		err = catalog.ErrNotFound
+	}
 	if err != nil {
 		return nil, gate.NotFound(err, "There is no mount at %s.", kms.Printable(q.Path))
 	}
 	return answer(r, m), nil
+}
+
+// isBareParent reports whether path contains an enabled mount, and has neither a record nor secrets of its own.
+func isBareParent(r *gate.Request, path string) bool {
+	_, err := r.View.StoredMount(r.Scope.Account, path)
+	return errors.Is(err, catalog.ErrNotFound) && InTheWay(r.View, r.Scope.Account, path) != nil &&
+		held(r, path, r.View.HoldsSecrets) == ""
 }
 
 func list(r *gate.Request, q *kms.ListMountsRequest) (any, error) {
