@@ -67,8 +67,12 @@ func (c Change) Apply(r *names.Resolver) (*Result, error) {
 		result.warn("Nothing was removed, because 'allow' has written no policy for this " + c.Noun + " and resource.")
 	}
 	removed := t.where(func(one right) bool { return has(had, one) && !has(rights, one) })
-	if len(c.Rights) == 0 { // Scripts that predate this right must not fail because another policy gives it.
-		unused := func(one right) bool { return one.word == manage && !has(had, one) }
+	if !c.Remove && slices.ContainsFunc(asked, t.isVaultOnly) {
+		result.warn("Permissions beyond the key's usage work only in the Vault API, where an RSA signing key " +
+			"encrypts only if it was created there or migrated from Vault.")
+	}
+	if len(c.Rights) == 0 { // Scripts that predate these rights must not fail because another policy gives them.
+		unused := func(one right) bool { return (one.word == manage || t.isVaultOnly(one)) && !has(had, one) }
 		asked = slices.DeleteFunc(slices.Clone(asked), unused)
 	}
 	if err = c.check(r, result, asked); err == nil && c.Remove {

@@ -64,6 +64,7 @@ type Target struct {
 	policy        string // the name of the inline policy
 	resource      string // as the policy names it
 	rights, usual []right
+	vaultOnly     []right  // the rights on a key that only the Vault API can use
 	always        []string // the actions that come with any right
 
 	name          string // of the secret or folder; empty for a key
@@ -79,6 +80,8 @@ func Key(r *names.Resolver, typed string) (*Target, error) {
 	k := &answer.Key
 	t := &Target{policy: "key-" + k.KeyID, resource: k.ARN, rights: keyRights[k.KeyUsage],
 		usual: keyRights[k.KeyUsage], always: []string{kms.OpDescribeKey.Action}}
+	t.vaultOnly = vaultOnlyRights(k)
+	t.rights = slices.Concat(t.rights, t.vaultOnly)
 	if k.KeySpec != kms.SymmetricDefault && k.KeyUsage != kms.GenerateVerifyMac {
 		t.always = append(t.always, kms.OpGetPublicKey.Action)
 	}
@@ -88,8 +91,22 @@ func Key(r *names.Resolver, typed string) (*Target, error) {
 	return t, nil
 }
 
+// vaultOnlyRights returns what transit can do with a key beyond its usage. A key's description does not show whether an
+// RSA key is one of transit's, so every RSA signing key counts.
+func vaultOnlyRights(k *kms.KeyMetadata) []right {
+	switch {
+	case k.KeyUsage == kms.SignVerify && k.KeySpec.IsRSA():
+		return slices.Concat(keyRights[kms.EncryptDecrypt], keyRights[kms.GenerateVerifyMac])
+	case k.KeyUsage == kms.SignVerify || k.KeyUsage == kms.EncryptDecrypt:
+		return keyRights[kms.GenerateVerifyMac]
+	}
+	return nil
+}
+
 // policyHashDigits is the length of the hash that ends the name of a policy for secrets.
 const policyHashDigits = 8
+
+func (t *Target) isVaultOnly(one right) bool { return has(t.vaultOnly, one) }
 
 func (t *Target) isFolder() bool { return strings.HasSuffix(t.name, "/") }
 

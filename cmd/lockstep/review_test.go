@@ -219,3 +219,26 @@ func TestWhoCanAdvisesOnItsArguments(t *testing.T) {
 	root.sees("who-can kv/a/ list", ":root", "!Warning")
 	root.sees("who-can kv/a/db get", ":root", "!Warning")
 }
+
+func TestAllowWhatOnlyTransitDoes(t *testing.T) {
+	root := newRoot(t)
+	root.does("user create ann", "group create team", "group add-user team ann", "key create --alias aes",
+		"key create --alias rsa --key-spec RSA_2048 --key-usage SIGN_VERIFY",
+		"key create --alias ec --key-spec ECC_NIST_P256 --key-usage SIGN_VERIFY")
+	root.sees("key allow aes --user ann", "encrypt, decrypt", "!mac", "!Warning")
+	root.sees("key allow rsa --user ann", "sign, verify", "!crypt", "!Warning")
+	root.sees("key allow aes --user ann --to generate-mac", "decrypt, generate-mac", "only in the Vault API")
+	root.sees("key allow rsa --user ann --to encrypt,decrypt", "verify, encrypt, decrypt", "only in the Vault API")
+	root.sees("policy explain --principal ann --action kms:GenerateMac --resource aes", "(allowed)")
+	root.sees("policy explain --principal ann --action kms:Decrypt --resource rsa", "(allowed)")
+	root.gets(1, "key allow ec --user ann --to encrypt", "does not apply")
+	root.gets(1, "key allow aes --user ann --to sign", "does not apply")
+	root.sees("key disallow rsa --user ann", "nothing by", "!may still")
+	root.sees("key allow rsa --group team --to encrypt", "!may not", "!Could not check")
+
+	// A plain disallow checks these permissions only if it has removed them.
+	root.sees("key allow aes --group team --to generate-mac", "!may not", "!Could not check")
+	root.gets(1, "key disallow aes --user ann", "may still generate-mac")
+	root.sees("key disallow aes --user ann", "!generate-mac")
+	root.gets(1, "key disallow aes --user ann --to generate-mac", "may still generate-mac")
+}

@@ -37,6 +37,10 @@ permissions are kept. To allow only some operations, list them in the --to flag:
 - key agreement keys: derive-shared-secret
 - ML-KEM keys: encapsulate, decapsulate
 
+In the Vault API, encryption and signing keys also compute HMACs, and transit
+RSA keys also encrypt. These permissions are added only if you list them in the
+--to flag: generate-mac, verify-mac, encrypt, decrypt.
+
 ` + cli.KeyHelp,
 		Example: "  lockstep key allow orders --user shop\n  lockstep key allow orders --role reports --to decrypt"})
 }
