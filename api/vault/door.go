@@ -67,7 +67,7 @@ func New(c Config) *Door {
 // Handler returns the handler of the door's listener.
 func (d *Door) Handler() http.Handler { return d.shared.HandlerWith(http.HandlerFunc(d.serve), d.fail) }
 
-// The HTTP methods of Vault's operations. POST is treated as PUT, and GET with ?list=true or ?scan=true as LIST or SCAN.
+// The HTTP methods of Vault's operations. POST counts as PUT, and GET with ?list=true or ?scan=true as LIST or SCAN.
 const (
 	read   = http.MethodGet
 	write  = http.MethodPut
