@@ -11,7 +11,7 @@ import (
 	"github.com/tink-crypto/tink-go/v2/tink"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
-	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
 // Tink's AWS KMS integration and the Go client's AEAD each decrypt what the other has encrypted.
