@@ -86,7 +86,8 @@ func TestSignerRefuses(t *testing.T) {
 
 	pss := func(salt int) crypto.SignerOpts { return &rsa.PSSOptions{Hash: crypto.SHA256, SaltLength: salt} }
 	for spec, refused := range map[kms.KeySpec][]crypto.SignerOpts{
-		kms.RSA2048:             {nil, crypto.Hash(0), crypto.SHA1, crypto.SHA3_256, pss(rsa.PSSSaltLengthAuto), pss(20)},
+		kms.RSA2048: {nil, crypto.Hash(0), crypto.SHA1, crypto.SHA3_256,
+			pss(rsa.PSSSaltLengthAuto), pss(20)},
 		kms.ECCNISTP256:         {crypto.SHA384, crypto.SHA512_256, pss(32)},
 		"ECC_NIST_EDWARDS25519": {crypto.SHA512, &ed25519.Options{Context: "shop"}},
 	} {

@@ -115,7 +115,7 @@ func (f TokenFile) remedy(err error) string {
 	case kms.CodeAccessDenied:
 		return ": check that the role exists and trusts the token's subject; " + otherAccount
 	case kms.CodeInvalidIdentityToken:
-		if strings.Contains(err.Error(), "not trusted") { // All faults of a token have one code. These words are stable.
+		if strings.Contains(err.Error(), "not trusted") { // Only these words tell this fault from the others.
 			return ": check the account's OIDC provider; " + otherAccount
 		}
 		return ": write a new token to " + f.Path

@@ -101,7 +101,8 @@ func TestCallsShareALogin(t *testing.T) {
 		s.crowd(t, c, time.Second, 1)
 		s.crowd(t, s.client(t, "http://b"), time.Second, 1)
 		time.Sleep(2 * time.Hour)
-		if s.crowd(t, c, time.Second, 2); s.rejections.Load() != 0 {
+		s.crowd(t, c, time.Second, 2)
+		if s.rejections.Load() != 0 {
 			t.Error("an expired session was sent")
 		}
 		s.sessions.Clear()

@@ -48,7 +48,8 @@ func TestPolicyFiles(t *testing.T) {
 			jq -j '.access_key.access_key_id + "." + .secret_access_key'`)
 
 		before := w.unremarked
-		if w.compareCallers(name, w.bao.as(theirs), sideOf(w.cluster).as(ours)); w.unremarked > before {
+		w.compareCallers(name, w.bao.as(theirs), sideOf(w.cluster).as(ours))
+		if w.unremarked > before {
 			t.Errorf("%s is %s\n%s", name, file, said)
 		}
 	}
