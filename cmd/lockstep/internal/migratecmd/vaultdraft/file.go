@@ -19,7 +19,7 @@ import (
 // tell which engines its paths belong to.
 
 var (
-	hclPath  = regexp.MustCompile(`(?m)^\s*(/\*.*\*/\s*)?path\s*["“{]`)
+	hclPath  = regexp.MustCompile(`(^|[\r\n])\s*(/\*.*\*/\s*)?path\s*["“{]`)
 	jsonPath = regexp.MustCompile(`(?s)^\s*\{.*"path"\s*:`)
 	iamName  = regexp.MustCompile(`"(Version|Statement|Effect)"\s*:`)
 )

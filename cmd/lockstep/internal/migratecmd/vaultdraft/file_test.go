@@ -26,7 +26,8 @@ func fileOf(rules string) (source string) {
 
 func TestIsPolicy(t *testing.T) {
 	for text, want := range map[string]bool{
-		"# \"Version\": 2\npath \"a\" {}": true, `/* a */ path "a" {`: true, `{"name": "a", "path": {`: true,
+		"# \"Version\": 2\npath \"a\" {}": true, "# a\rpath \"a\" {}": true,
+		`/* a */ path "a" {`: true, `{"name": "a", "path": {`: true,
 		`{"Version": "2012-10-17", "path": "/"}`: false, `{"Statment": [{"vault:Path": "a"}]}`: false, "{": false,
 		"Version: 2012-10-17\npath: a": false, "// the path \"a\"\n{}": false,
 	} {
