@@ -14,7 +14,8 @@ var administration = []struct {
 }{
 	{regexp.MustCompile(`^sys/(auth|mounts/auth)(/|$)|^auth/.+/(config|tune)/?$`), "auth mounts",
 		"use 'lockstep auth-mount' for their optional settings. Auth methods need not be enabled, but JWT and " +
-			"Kubernetes logins need 'lockstep oidc-provider create URL'"},
+			"Kubernetes logins need 'lockstep oidc-provider create URL', and certificates " +
+			"'lockstep trust-anchor create'"},
 	{regexp.MustCompile(`^sys/(policy|policies/acl)(/|$)`), "policies",
 		"use 'lockstep policy'. 'lockstep policy create NAME FILE' accepts a Vault policy"},
 	{regexp.MustCompile(`^auth/.+/(roles?|certs)(/|$)`), "roles",

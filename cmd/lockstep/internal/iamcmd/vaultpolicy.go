@@ -51,7 +51,8 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 	}
 	a.Remark(fmt.Sprintf("The Vault policy was translated for %s. Its permissions apply only to the Vault API, in %s. "+
 		"After you enable or change a mount, translate the file again with 'lockstep policy version create "+
-		"--set-default'.", cmp.Or(strings.Join(mounts, ", "), "no mount"), cmp.Or(d.Region, "every region")))
+		"--set-default'.", cmp.Or(strings.Join(mounts, ", "), "auth/token/ or sys/tools/"),
+		cmp.Or(d.Region, "every region")))
 	for _, remark := range t.Remarks {
 		a.Remark("Warning: " + remark)
 	}

@@ -119,8 +119,9 @@ func whyNarrower(rules []rule, q probe) string {
 }
 
 const (
-	outcomeNoEquivalent = "has no equivalent"
-	outcomeSomeEngines  = "is drafted only for the engines that Lockstep supports"
+	outcomeAlwaysAllowed = "is ALLOWED in Lockstep on the paths that every token may use"
+	outcomeNoEquivalent  = "has no equivalent"
+	outcomeSomeEngines   = "is drafted only for the engines that Lockstep supports"
 )
 
 // checkRule remarks on what no probe shows: the parts of a rule that have no equivalent.
@@ -135,7 +136,7 @@ func (d *drafter) checkRule(r rule, found *differences) {
 		case !r.allows(c):
 			isOpen := unguarded.overlap(c, r.pattern) || i >= 0 && d.areas[i].singlesOut(d.areas[i].open, c, r)
 			if isOpen && slices.Contains(r.capabilities, "deny") {
-				found.add(r.path, "is ALLOWED in Lockstep on the paths that every token may use", c)
+				found.add(r.path, outcomeAlwaysAllowed, c)
 			}
 		case r.limits != nil:
 			found.add(r.path, "is refused in Lockstep, since it has "+strings.Join(r.limits, " and "), c)

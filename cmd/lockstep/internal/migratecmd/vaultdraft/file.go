@@ -140,13 +140,14 @@ var mountName = regexp.MustCompile(`^\w[\w.@=-]*$`)
 
 // otherEngines matches the usual paths of the engines that are not KV.
 var otherEngines = regexp.MustCompile(`^(pki|database|db|ssh|aws|azure|gcp|gcpkms|alicloud|consul|nomad|rabbitmq|` +
-	`totp|ldap|openldap|ad|kubernetes|kmip|keymgmt|transform|transit|terraform|mongodbatlas)([-_].*)?$`)
+	`totp|ldap|openldap|ad|kubernetes|kmip|keymgmt|transform|transit|terraform|mongodbatlas)([-_\d].*)?$`)
 
-// addImplicitMount adds the KV mount that a rule names literally, if the rule is in no other mount.
+// addImplicitMount adds the KV mount that a rule names literally, unless another mount is in the way. A mount
+// team/ would reach the secrets of team/kv/ by other paths, and so avoid their rules.
 func (d *Draft) addImplicitMount(r rule) {
 	first := r.pattern.segments[0]
-	isInside := func(m Mount) bool { return strings.HasPrefix(r.path+"/", m.Path+"/") }
-	if first.isPrefix || kms.IsReservedMount(first.text) || slices.ContainsFunc(d.Mounts, isInside) {
+	isBelow := func(m Mount) bool { return strings.HasPrefix(m.Path+"/", first.text+"/") }
+	if first.isPrefix || kms.IsReservedMount(first.text) || slices.ContainsFunc(d.Mounts, isBelow) {
 		return
 	}
 	rest := strings.TrimPrefix(r.path, first.text)
@@ -162,29 +163,53 @@ var fileWording = map[string]string{
 	outcomeSomeEngines:  "applies only to the KV and transit mounts that are enabled or named in the file",
 }
 
+// alwaysAllowed adds to unguarded the paths on which a migration does not remark.
+var alwaysAllowed = append(routeTable{{"read", "sys/internal/ui/mounts sys/internal/ui/mounts/*"},
+	{"update", "sys/leases/renew sys/leases/renew/* sys/leases/revoke sys/leases/revoke/*"}}.below(nil), unguarded...)
+
 // checkFileRule is checkRule for a file. It also remarks on a rule that matches nothing, which in a migration would
 // have matched nothing before.
 func (d *drafter) checkFileRule(r rule, found *differences) {
+	isGuarded := func(c string) bool {
+		return slices.ContainsFunc(d.areas, func(a area) bool {
+			return a.guarded.overlap(c, r.pattern) || (c == "list" && a.guarded.overlap(c, parsePattern(r.path+"/")))
+		})
+	}
+	isOpen := func(c string) bool {
+		return alwaysAllowed.overlap(c, r.pattern) ||
+			slices.ContainsFunc(d.areas, func(a area) bool { return a.open.overlap(c, r.pattern) })
+	}
+	denies := slices.Contains(r.capabilities, "deny")
+	concerned := slices.DeleteFunc(slices.Clone(allCapabilities),
+		func(c string) bool { return !denies && !r.allows(c) })
+
 	own := newDifferences()
-	d.checkRule(r, own)
+	if r.limits == nil || slices.ContainsFunc(concerned, isGuarded) { // Otherwise no limit leads to a refusal.
+		d.checkRule(r, own)
+	}
+	for _, c := range concerned {
+		if (denies || r.limits != nil) && isOpen(c) {
+			own.add(r.path, outcomeAlwaysAllowed, c)
+		}
+	}
 	for at, capabilities := range own.capabilities {
 		found.add(at[0], cmp.Or(fileWording[at[1]], at[1]), capabilities...)
 	}
-
-	isServed := func(c string) bool {
-		return unguarded.overlap(c, r.pattern) || slices.ContainsFunc(d.areas, func(a area) bool {
-			return a.guarded.overlap(c, r.pattern) || a.open.overlap(c, r.pattern) ||
-				(c == "list" && a.guarded.overlap(c, parsePattern(r.path+"/")))
-		})
+	if len(own.capabilities) > 0 || len(concerned) == 0 || slices.ContainsFunc(concerned, isGuarded) ||
+		slices.ContainsFunc(concerned, isOpen) {
+		return
 	}
-	granted := slices.DeleteFunc(slices.Clone(allCapabilities), func(c string) bool { return !r.allows(c) })
+
+	if denies {
+		concerned = []string{"deny"}
+	}
 	i := slices.IndexFunc(d.areas, func(a area) bool { return a.whole.includes(r.pattern) })
 	switch {
-	case len(own.capabilities) > 0 || len(granted) == 0 || slices.ContainsFunc(granted, isServed):
 	case i >= 0 && d.areas[i].Engine == KV:
-		found.add(r.path, "matches nothing, since "+d.areas[i].Path+"/ is KV version 2, whose paths continue with "+
-			"data/ or metadata/. For KV version 1 or transit, first run 'lockstep mount enable'", granted...)
-	case !strings.HasPrefix(r.path, "sys/") || strings.HasPrefix(r.path, "sys/wrapping/"):
-		found.add(r.path, fileWording[outcomeNoEquivalent], granted...)
+		found.add(r.path, "has NO EFFECT, since Lockstep serves "+d.areas[i].Path+"/ as KV version 2, whose paths "+
+			"continue with data/ or metadata/. For KV version 1 or transit, first run 'lockstep mount enable'",
+			concerned...)
+	case !denies && (!strings.HasPrefix(r.path, "sys/") || strings.HasPrefix(r.path, "sys/wrapping/")):
+		found.add(r.path, fileWording[outcomeNoEquivalent], concerned...)
 	}
 }

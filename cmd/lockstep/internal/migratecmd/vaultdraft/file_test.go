@@ -47,7 +47,12 @@ func TestTranslateFile(t *testing.T) {
 		{"old/a read; pki_int/* read", "old", "", "read:pki_int/data/a", "read on pki_int/* is left out"},
 		{"old/a read; database/creds/a read", "old", "", "", "read on database/creds/a is left out"},
 		{"old/a read; cubbyhole/* read", "old", "", "", "read on cubbyhole/* is left out"},
-		{"old/a read; secret/shop/* read", "old", "", "read:secret/data/shop/a", "secret/ is KV version 2"},
+		{"old/a read; secret/shop/* read", "old", "", "read:secret/data/shop/a", "secret/ as KV version 2"},
+		{"secret/* read; secret/admin/* deny", "secret", "", "", "deny on secret/admin/* has NO EFFECT"},
+		{"team/* read; team/kv/data/a deny", "team/kv", "", "read:team/data/kv/a", "applies only to"},
+		{"old/a read; transit/* deny", "old", "", "", "update on transit/* is ALLOWED"},
+		{"old/a read; sys/leases/* deny", "old", "", "", "update on sys/leases/* is ALLOWED"},
+		{`old/a read; auth/token/create update required_parameters=["ttl"]`, "old", "", "", "create is ALLOWED"},
 		{"old/a read; auth/token/create deny", "old", "", "", "update on auth/token/create is ALLOWED"},
 		{`old/* update; old/a update required_parameters=["b"]`, "old", "", "update:old/a", "required_parameters"},
 		{"transit/sign/* update; transit/sign/ca deny", "transit", "update:transit/sign/ca-v2",
@@ -71,7 +76,8 @@ func TestTranslateFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d.Mounts = append(d.Mounts, Mount{Path: "kv", Engine: KV}, Mount{Path: "pki_int", Engine: KV})
+		d.Mounts = append(d.Mounts, Mount{Path: "kv", Engine: KV}, Mount{Path: "pki_int", Engine: KV},
+			Mount{Path: "team", Engine: KV})
 		tr := drafter{d, d.areas(), nil}
 		for want, requests := range map[bool]string{true: c.allowed, false: c.refused} {
 			for request := range strings.FieldsSeq(requests) {
