@@ -33,7 +33,7 @@ const (
 	CodeInvalidTag Code = "invalid_tag"
 	// the policy cannot be parsed; the message gives the line and column
 	CodeMalformedPolicy    Code = "malformed_policy"
-	CodeInvalidGrantID     Code = "invalid_grant_id"     // the grant id is malformed, or the key has no such grant
+	CodeInvalidGrantID     Code = "invalid_grant_id"     // the grant id is malformed
 	CodeInvalidGrantToken  Code = "invalid_grant_token"  // the grant token was not issued by this cluster
 	CodeInvalidImportToken Code = "invalid_import_token" // the import token was not issued for this key
 	// the import token has expired; request new import parameters
