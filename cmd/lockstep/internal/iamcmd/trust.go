@@ -111,7 +111,7 @@ func webTrust(p *kms.OIDCProviderEntry, subjects []string) string {
 
 func claimTagFlag(cmd *cobra.Command) *[]string {
 	return cmd.Flags().StringArray("claim-tag", nil, "copy a token claim into a session tag, as `TAG=CLAIM`; "+
-		"repeatable; requires storage format level 5 or later")
+		"repeatable")
 }
 
 // parseClaimTags returns an empty map for a single empty value, which removes all claim tags.

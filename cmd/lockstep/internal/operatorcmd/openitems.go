@@ -27,8 +27,7 @@ func (a commands) operatorOpenItem() *cobra.Command {
 	return cli.Group("open-item", "Review changes that were not merged after a failover",
 		`After a failover or recovery, the nodes that did not take part may have changes that the cluster lacks. These
 changes are merged when the nodes rejoin. A change that is not merged automatically is recorded for your review as an
-"open item". The item stays open until you accept it, repeat the change manually, or dismiss it. Open items require
-storage format level 5 ('lockstep operator level').`,
+"open item". The item stays open until you accept it, repeat the change manually, or dismiss it.`,
 		a.openItemList(),
 		cli.Calls(a.openItemClose("accept", "Apply open items", (*client.Client).AcceptOpenItems,
 			`Applies open items that grant access, such as new credentials and permissions. An open item is a change

@@ -21,8 +21,7 @@ func (a commands) operatorRootKey() *cobra.Command {
 		Args: keyshares.Args,
 		Long: `Creates a new access key for an account's root user. It needs the threshold number of key shares,
 but no credentials. All previous root access keys are deleted, in case they are compromised, and the sessions that
-came from them end. Role sessions end too, in every account, if the cluster is at level 5 or later. The cluster must
-be unsealed.
+came from them end. Role sessions end too, in every account. The cluster must be unsealed.
 
 Use --tenant for an account other than the operator account. The command also works for a suspended account. If the
 old access key was stolen, review the account's users, roles, grants and policies afterwards. The command does not
