@@ -24,7 +24,8 @@ func TestGuesses(t *testing.T) {
 		}
 		guess, hint, fails := strings.Cut(line, " -> ")
 		code, _, problem := lockstep(t, root.env, "", strings.Fields(guess)...)
-		if (code != 0) != fails || !strings.Contains(problem, hint) {
+		if (code != 0) != fails || !strings.Contains(problem, hint) || strings.Contains(problem, "hunter2") ||
+			strings.Contains(problem, "snapshot merge") {
 			t.Errorf("%s: status %d: %s", line, code, problem)
 		}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -28,6 +29,16 @@ func Between(least, most int, names ...string) cobra.PositionalArgs {
 			return fmt.Errorf("too many arguments: %q", args[most])
 		}
 		return nil
+	}
+}
+
+// ExactlyOr is Exactly for a command whose extra argument may be a secret. It gives the hint instead of the argument.
+func ExactlyOr(hint string, names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) > len(names) {
+			return errors.New("too many arguments: " + hint)
+		}
+		return Exactly(names...)(cmd, args)
 	}
 }
 

@@ -55,7 +55,8 @@ func (a commands) encrypt() *cobra.Command {
 	var raw bool
 	var context []string
 	cmd := &cobra.Command{
-		Use: "encrypt KEY", Short: "Encrypt up to 4096 bytes", Args: cli.Exactly("KEY"),
+		Use: "encrypt KEY", Short: "Encrypt up to 4096 bytes",
+		Args: cli.ExactlyOr("pass the plaintext on standard input, or with --in FILE or --plaintext-text TEXT", "KEY"),
 		Long: `Encrypts standard input, up to 4096 bytes, and prints the ciphertext in base64.
 For larger input, use 'lockstep file encrypt'.
 
@@ -146,7 +147,9 @@ With --key, a ciphertext under any other key is refused. Asymmetric keys require
 		Example: `  lockstep decrypt < hello.encrypted
   lockstep decrypt --key alias/app --context purpose=backup --in password.encrypted > password.txt`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if r.CiphertextBlob, err = a.readCiphertext(args, 0, file, "CIPHERTEXT"); err != nil {
+			if r.CiphertextBlob, err = a.readCiphertext(args, 0, file, "CIPHERTEXT"); err != nil && len(args) > 0 {
+				return fmt.Errorf("%w; to name a key, which a symmetric ciphertext does not need, use --key KEY", err)
+			} else if err != nil {
 				return err
 			}
 			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {

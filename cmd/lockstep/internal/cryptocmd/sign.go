@@ -172,7 +172,7 @@ func (a commands) sign() *cobra.Command {
 	var o messageFlags
 	var out string
 	cmd := &cobra.Command{
-		Use: "sign KEY", Short: "Sign a file, a message or a digest", Args: cli.Exactly("KEY"),
+		Use: "sign KEY", Short: "Sign a file, a message or a digest", Args: keyAndInput,
 		Long: `Signs standard input and prints the signature in base64. With RSA, ECDSA and
 ML-DSA, input over 4096 bytes is hashed locally. For ML-DSA, local hashing
 requires the kms:GetPublicKey permission. Ed25519 is limited to 4096 bytes.
@@ -251,7 +251,7 @@ func (a commands) generateMac() *cobra.Command {
 	r := &kms.GenerateMacRequest{}
 	var o messageFlags
 	cmd := &cobra.Command{
-		Use: "generate-mac KEY", Short: "Compute the HMAC of up to 4096 bytes", Args: cli.Exactly("KEY"),
+		Use: "generate-mac KEY", Short: "Compute the HMAC of up to 4096 bytes", Args: keyAndInput,
 		Long:    "Computes the HMAC of standard input and prints it in base64.\n\n" + cli.KeyHelp,
 		Example: "  lockstep generate-mac alias/mac --in token.txt > token.mac",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -301,3 +301,5 @@ invalid or could not be checked.
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "VerifyMac", "DescribeKey")
 }
+
+var keyAndInput = cli.ExactlyOr("pass the message on standard input, or with --in FILE", "KEY")

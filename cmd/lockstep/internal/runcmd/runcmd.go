@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/envfile"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -87,6 +88,10 @@ func readFields(ctx context.Context, a *cli.App, names []string) (all []envfile.
 		return nil, err
 	}
 	for _, name := range names {
+		if strings.HasSuffix(name, "/") {
+			return nil, fmt.Errorf("%s is a folder: repeat --secret for each of the secrets that "+
+				"'lockstep secret list %s' shows", name, text.ShellWord(name))
+		}
 		answer, err := c.GetSecret(ctx, &kms.GetSecretRequest{Name: name})
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, cli.WithSecretRecovery(err, name))

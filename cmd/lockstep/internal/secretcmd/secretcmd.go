@@ -112,6 +112,7 @@ otherwise under the managed key alias/aws/kv.`,
 func (a commands) get() *cobra.Command {
 	r := &kms.GetSecretRequest{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Print a secret's value",
+		Args: cli.ExactlyOr("to print one field, use 'lockstep secret get NAME --field FIELD'", "NAME"),
 		Long: `Prints a secret's value as JSON. With -o env, it prints one line for each field,
 in the form "export FIELD='VALUE'". You can load these lines into a shell, or
 store the same values again with 'lockstep secret put --env-file'.
@@ -125,7 +126,6 @@ An existing file keeps its owner and group, but is no longer world-readable.`,
 	out := cmd.Flags().String("out", "", "write to this `file` instead of standard output")
 	cmd.Flags().IntVar(&r.Version, "version", 0, "read this version instead of the newest")
 	field := cmd.Flags().String("field", "", "print only the field with this `name`, as raw text with no added newline")
-	cmd.Args = cli.Exactly("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		asEnv := a.TakeOutput("env")
 		if !cmd.Flags().Changed("field") {
