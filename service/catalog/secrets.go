@@ -90,6 +90,14 @@ func CloneSecret(s *kms.Secret) *kms.Secret {
 	return &clone
 }
 
+// WasSecretDestroyed reports whether a secret has left a tombstone, which lasts about a week. The read is not guarded,
+// so use the result only for a message.
+func (v *View) WasSecretDestroyed(s kms.Scope, name string) bool {
+	ref := v.IDs().Secret(s, name)
+	revision, live := v.state.Revision(ref.Kind, ref.ID)
+	return revision > 0 && !live
+}
+
 func (v *View) openSecret(s kms.Scope, name string) (*kms.Secret, error) {
 	ref := v.IDs().Secret(s, name)
 	if !v.Has(ref) {

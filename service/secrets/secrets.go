@@ -128,6 +128,9 @@ func find(r *gate.Request, name string) (*kms.Secret, error) {
 		return nil, err
 	}
 	s, err := r.View.Secret(r.Scope, name)
+	if err != nil && r.View.WasSecretDestroyed(r.Scope, name) {
+		return nil, gate.NotFound(err, "There is no secret %s. It is destroyed.", name)
+	}
 	return s, gate.NotFound(err, "There is no secret %s.", name)
 }
 

@@ -14,13 +14,18 @@ func SecretRecovery(name string) string {
 		"'lockstep operator snapshot merge FILE --secret " + text.ShellWord(name) + "'"
 }
 
-// WithSecretRecovery adds SecretRecovery to the error for a missing secret or version. To a reader, a destroyed secret
-// looks like one that never existed.
+// WithSecretRecovery adds SecretRecovery to the error for a destroyed secret or a missing version. A secret that the
+// cluster does not remember is more likely to be mistyped.
 func WithSecretRecovery(err error, name string) error {
 	code := kms.CodeOf(err)
-	if code == kms.CodeNotFound && !strings.Contains(err.Error(), "secret undelete") ||
-		code == kms.CodeInvalidState && strings.Contains(err.Error(), "is destroyed") {
+	says := func(s string) bool { return strings.Contains(err.Error(), s) }
+	switch {
+	case code != kms.CodeNotFound && code != kms.CodeInvalidState:
+	case says("is destroyed"), code == kms.CodeNotFound && !says("There is no secret") && !says("secret undelete"):
 		return fmt.Errorf("%w. %s", err, SecretRecovery(name))
+	case says("There is no secret"):
+		mount, _, _ := strings.Cut(name, "/")
+		return fmt.Errorf("%w. Check the name with 'lockstep secret list %s'", err, text.ShellWord(mount+"/"))
 	}
 	return err
 }
