@@ -3,6 +3,10 @@
 package integration
 
 import (
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,7 +23,7 @@ import (
 // "# fails" must fail, and a text block must appear in the output of the block before it.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"aws", "curl", "jq"} {
+	for _, name := range []string{"aws", "curl", "jq", "openssl"} {
 		need.Program(t, name)
 	}
 	_, blocks := manual.Split(manual.Section(t, docs+"tutorial.md", ""))
@@ -43,7 +47,7 @@ func TestTutorial(t *testing.T) {
 	}
 
 	dir := t.TempDir()
-	startDev(t, freeBase(t, 2), filepath.Join(dir, "data"), filepath.Join(dir, "lockstep.env"), "--vault")
+	d := startDev(t, freeBase(t, 2), filepath.Join(dir, "data"), filepath.Join(dir, "lockstep.env"), "--vault")
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(dir, "lockstep")))
 	cmd := exec.CommandContext(background(t), "bash", "-e", "-o", "pipefail", "-c", script)
 	cmd.Dir = dir
@@ -56,6 +60,24 @@ func TestTutorial(t *testing.T) {
 	for i, text := range want {
 		if !strings.Contains(outputs[i], text) {
 			t.Errorf("block %d does not print %q:\n%s", i+1, text, outputs[i])
+		}
+	}
+
+	// The console's first page does not ask a newcomer for backups, although the Backups page does.
+	jar, _ := cookiejar.New(nil)
+	browser := &http.Client{Jar: jar}
+	read := func(r *http.Response, err error) string {
+		check(t, err)
+		defer r.Body.Close()
+		page, err := io.ReadAll(r.Body)
+		check(t, err)
+		return string(page)
+	}
+	read(browser.PostForm(d.addrs()[0]+"/ui/sign-in",
+		url.Values{"id": {d.env["LOCKSTEP_ACCESS_KEY_ID"]}, "secret": {d.env["LOCKSTEP_SECRET_ACCESS_KEY"]}}))
+	for path, want := range map[string]bool{"/ui/cluster": false, "/ui/cluster/backups": true} {
+		if page := read(browser.Get(d.addrs()[0] + path)); strings.Contains(page, "Needs attention") != want {
+			t.Errorf("%s:\n%s", path, page)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 	system.Mount(router)
 	if cfg.Console {
 		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition,
-			Regions: cfg.Regions, Operator: cfg.OperatorAccountID, Sites: s.node.Sites}).Mount(router)
+			Regions: cfg.Regions, Operator: cfg.OperatorAccountID, Dev: cfg.Dev, Sites: s.node.Sites}).Mount(router)
 	}
 	operations := mountOperationDoors(router, d, cfg, hooks.Version, svc, s.node.isOwnHost)
 	s.node.limiters = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(),

@@ -13,6 +13,9 @@ func showCluster(v *visit) error {
 		return err
 	}
 	s := partResponse[kms.ClusterStatusAnswer](v, "Status")
+	if v.door.Dev && s.Backup == nil { // Nobody expects backups of a throwaway cluster.
+		s.Findings = slices.DeleteFunc(s.Findings, func(f kms.Finding) bool { return f.Check == "backup_none" })
+	}
 	keys, healthy := 0, 0
 	for _, n := range s.Keys {
 		keys += n

@@ -90,6 +90,7 @@ type Config struct {
 	Partition string
 	Regions   []string // the regions served; the first is the default
 	Operator  string   // the operator account
+	Dev       bool     // the node belongs to 'lockstep dev'
 
 	Sites func(context.Context) *kms.SitesAnswer // describes the sites; may be nil
 }
