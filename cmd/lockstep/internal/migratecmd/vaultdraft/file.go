@@ -75,8 +75,8 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	usable := t.check(rules, documents, found)
 	result.Remarks = found.remarks()
 	if !usable || documents == nil {
-		return nil, errors.New(strings.Join(append([]string{"grants nothing on keys or secrets. Every token can " +
-			"look up, renew and revoke itself without a policy, and a denial needs the rule that it limits in the " +
+		return nil, errors.New(strings.Join(append([]string{"grants nothing on keys or secrets. Skip it if it " +
+			"only lets a token manage itself, which needs no policy. A denial needs the rule that it limits in the " +
 			"same file."}, result.Remarks[:min(3, len(result.Remarks))]...), " "))
 	}
 
@@ -159,7 +159,7 @@ func (d *Draft) addImplicitMount(r rule) {
 
 // fileWording replaces the outcomes that speak of a migration.
 var fileWording = map[string]string{
-	outcomeNoEquivalent: "is left out, since it is not a supported path of a KV or transit mount",
+	outcomeNoEquivalent: "is left out, since no KV or transit mount has that capability on that path",
 	outcomeSomeEngines:  "applies only to the KV and transit mounts that are enabled or named in the file",
 }
 
@@ -193,7 +193,12 @@ func (d *drafter) checkFileRule(r rule, found *differences) {
 		}
 	}
 	for at, capabilities := range own.capabilities {
-		found.add(at[0], cmp.Or(fileWording[at[1]], at[1]), capabilities...)
+		if at[1] == outcomeNoEquivalent {
+			capabilities = slices.DeleteFunc(capabilities, isOpen) // Those work without a rule.
+		}
+		if len(capabilities) > 0 {
+			found.add(at[0], cmp.Or(fileWording[at[1]], at[1]), capabilities...)
+		}
 	}
 	if len(own.capabilities) > 0 || len(concerned) == 0 || slices.ContainsFunc(concerned, isGuarded) ||
 		slices.ContainsFunc(concerned, isOpen) {

@@ -41,7 +41,7 @@ func TestTranslateFile(t *testing.T) {
 	for _, c := range []struct{ rules, mounts, allowed, refused, remark string }{
 		{"secret/* read; secret/data/a deny", "secret", "read:secret/data/b", "read:secret/data/a", ""},
 		{"+/data/* read; shop/data/a update", "old shop", "read:shop/data/b", "read:kv/data/a", "applies only to"},
-		{"team/kv/metadata list; sys/leases/renew update; auth/token/renew-self update", "team/kv",
+		{"team/kv/metadata list; sys/leases/revoke update; auth/token/renew-self update", "team/kv",
 			"list:team/kv/metadata/", "", ""},
 		{"database/data/* read", "database", "read:database/data/a", "", ""},
 		{"old/a read; pki_int/* read", "old", "", "read:pki_int/data/a", "read on pki_int/* is left out"},
