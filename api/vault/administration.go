@@ -13,9 +13,8 @@ var administration = []struct {
 	what, remedy string
 }{
 	{regexp.MustCompile(`^sys/(auth|mounts/auth)(/|$)|^auth/.+/(config|tune)/?$`), "auth mounts",
-		"use 'lockstep auth-mount' for their optional settings. Auth methods need not be enabled, but JWT and " +
-			"Kubernetes logins need 'lockstep oidc-provider create URL', and certificates " +
-			"'lockstep trust-anchor create'"},
+		"use 'lockstep auth-mount' for their optional settings. The supported methods need not be enabled: approle, " +
+			"jwt and kubernetes (see 'lockstep oidc-provider create'), and cert (see 'lockstep trust-anchor create')"},
 	{regexp.MustCompile(`^sys/(policy|policies/acl)(/|$)`), "policies",
 		"use 'lockstep policy'. 'lockstep policy create NAME FILE' accepts a Vault policy"},
 	{regexp.MustCompile(`^auth/.+/(roles?|certs)(/|$)`), "roles",
