@@ -90,12 +90,11 @@ func CloneSecret(s *kms.Secret) *kms.Secret {
 	return &clone
 }
 
-// WasSecretDestroyed reports whether a secret has left a tombstone, which lasts about a week. The read is not guarded,
-// so use the result only for a message.
+// WasSecretDestroyed reports whether a secret has left a tombstone, which lasts about a week.
 func (v *View) WasSecretDestroyed(s kms.Scope, name string) bool {
 	ref := v.IDs().Secret(s, name)
-	revision, live := v.state.Revision(ref.Kind, ref.ID)
-	return revision > 0 && !live
+	revision, _ := v.state.Revision(ref.Kind, ref.ID)
+	return !v.Has(ref) && revision > 0
 }
 
 func (v *View) openSecret(s kms.Scope, name string) (*kms.Secret, error) {
