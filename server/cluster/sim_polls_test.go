@@ -41,7 +41,7 @@ func TestOneReaderDoesNotWaitAndACrowdSharesPolls(t *testing.T) {
 		if confirmed, _ := c.confirmFor(follower, 1, span); confirmed < gaps*3/2 {
 			c.t.Errorf("one caller got %d confirmations in %v", confirmed, span)
 		}
-		if confirmed, calls := c.confirmFor(follower, 64, span); calls > gaps+10 || confirmed < 30*gaps {
+		if confirmed, calls := c.confirmFor(follower, 64, span); calls >= gaps*3/2 || confirmed < 30*gaps {
 			c.t.Errorf("64 callers got %d confirmations from %d calls in %v", confirmed, calls, span)
 		}
 	})
