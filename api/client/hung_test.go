@@ -66,10 +66,15 @@ func (h *hanging) RoundTrip(q *http.Request) (*http.Response, error) {
 	if fault == "connect" || fault == "header" {
 		takes = time.Hour
 	}
-	select {
-	case <-ctx.Done():
+	// The race detector crashes if two goroutines in a bubble receive from expired timers at once: go.dev/issue/78156.
+	if takes > 0 {
+		select {
+		case <-ctx.Done():
+		case <-time.After(takes):
+		}
+	}
+	if ctx.Err() != nil {
 		return nil, ctx.Err()
-	case <-time.After(takes):
 	}
 	w.Header().Set(wire.HeaderRequestID, name)
 	if code, ok := fault.(kms.Code); ok {
