@@ -73,12 +73,14 @@ func (r *Run) anchor(l Log) (seq uint64) {
 	return seq
 }
 
-// endsEarly reports whether a copy ends before the log's anchor. Records that the node has abandoned do not count.
+// endsEarly reports whether a copy ends before the log's anchor. Records that the node has abandoned do not count, but
+// an old copy of its state can make it continue after them.
 func (r *Run) endsEarly(l Log, c Copy) bool {
 	own, anchor := l.Copies[0].contents(), r.anchor(l)
 	var abandoned chain.Hash
 	for link := range records(c.Lines) {
-		if own.present[link.Seq] && !own.hashes[link.Hash] || link.Seq > 1 && link.Prev == abandoned {
+		replaced, follows := own.present[link.Seq], link.Seq > 1 && link.Prev == abandoned
+		if !own.hashes[link.Hash] && (replaced || follows) {
 			abandoned = link.Hash
 		} else if link.Seq >= anchor {
 			return false
