@@ -98,6 +98,23 @@ func TestSecretWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
 	}
 }
 
+func TestSecretPutWarnsOfAValueWithoutAField(t *testing.T) {
+	root := newRoot(t)
+	for argument, want := range map[string]bool{
+		"postgres://a:hunter2@db/app?sslmode=require":     true,
+		`{"password":"hunter2=="}`:                        true,
+		"hunter2AAA==":                                    true,
+		"url=postgres://a:hunter2@db/app?sslmode=require": false,
+		"key=hunter2AAA==":                                false,
+		"empty=":                                          false,
+	} {
+		code, _, said := lockstep(t, root.env, "", "secret", "put", "kv/a", argument)
+		if code != 0 || strings.Contains(said, "without FIELD=") != want || strings.Contains(said, "hunter2") {
+			t.Errorf("%s: got status %d and %q; want 0, warning: %v, and no value", argument, code, said, want)
+		}
+	}
+}
+
 func TestSecretGetIntoFile(t *testing.T) {
 	root, file := newRoot(t), filepath.Join(t.TempDir(), "out")
 	printed := root.piping("x\r\n").does("secret put kv/a a-b=-", "secret get kv/a --field a-b --out "+file)

@@ -23,7 +23,7 @@ import (
 // readValue reads a secret's value as JSON.
 func (a commands) readValue(file string) (kms.Sensitive, error) {
 	if file == "" && a.CanAsk() {
-		fmt.Fprintln(a.Err, "Type a JSON object and then Ctrl-D. Or press Ctrl-C, and specify FIELD=VALUE instead.")
+		fmt.Fprintln(a.Err, "Type a JSON object. Or press Ctrl-C, and specify FIELD=VALUE instead.")
 	}
 	value, err := a.ReadText(file)
 	if err != nil {
@@ -50,6 +50,12 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 		}
 		if !utf8.ValidString(arg) {
 			return nil, fmt.Errorf("argument %d after NAME is not UTF-8: set the terminal or the script to UTF-8", i+1)
+		}
+		// A connection URL, a JSON object and padded base64 contain "=" too. Earlier releases accept them.
+		if strings.Contains(name, "://") || name[0] == '{' || value == "=" {
+			a.Remark(fmt.Sprintf("Warning: argument %d after NAME looks like a value without FIELD=. The text before "+
+				"its first = became a field name, which messages may show. If that is not intended, write the "+
+				"secret again with 'lockstep secret put NAME FIELD=VALUE'.", i+1))
 		}
 		if _, twice := fields[name]; twice {
 			return nil, cli.UsageErrorf("the field %q is given twice", name)
