@@ -195,6 +195,15 @@ func TestHintsNeedATerminal(t *testing.T) {
 	}
 }
 
+func TestWaitingForTypedInputIsAnnounced(t *testing.T) {
+	root := newRoot(t)
+	root.does("key create --alias alias/a")
+	u, _ := root.runs("lockstep encrypt a")
+	u.sees("Press Ctrl-D")
+	u.keyboard.WriteString("text\n\x04")
+	u.ends(0, "")
+}
+
 func TestAResponseAfterTheSharesIsKeptForItsQuestion(t *testing.T) {
 	a := newApprovers(t)
 	u, _ := a.runs("lockstep approval disable --collect")

@@ -222,6 +222,8 @@ func (a *App) ReadInput(file string) ([]byte, error) {
 		}
 		defer f.Close()
 		r = f
+	} else if a.CanAsk() {
+		fmt.Fprintln(a.Err, "Reading from the terminal. Press Ctrl-D to end the input.")
 	}
 	b, err := io.ReadAll(io.LimitReader(r, maxInputBytes+1))
 	if err != nil {
