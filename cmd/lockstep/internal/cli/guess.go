@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -167,7 +168,14 @@ var flagGuesses = map[string][]string{
 	"pending-window-in-days": {"--days"}, "rotation-period-in-days": {"--period"}, "tags": {"--tag"},
 	"file": {"--in", "FILE"}, "f": {"--in", "FILE"}, "key-shares": {"--shares"}, "key-threshold": {"--threshold"},
 	"signing-algorithm": {"--algorithm"}, "role-session-name": {"--session-name"}, "ttl": {"--duration"},
+	"text": {"--plaintext-text"}, "data": {"--plaintext-text"},
 }
+
+// flagName matches what may be a mistyped flag. Anything else that begins with a dash may be a secret, such as a PEM
+// block.
+var flagName = regexp.MustCompile(`^([A-Z]|[a-z][a-z0-9_-]*)$`)
+
+var errNotAFlag = errors.New("unknown flag; the argument is not shown, because it may be a secret")
 
 func explainFlagError(cmd *cobra.Command, err error) error {
 	if words := cmd.Flags().Args(); cmd.Annotations[groupKey] != "" && len(words) > 0 {
@@ -184,6 +192,9 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 			return fmt.Errorf("--%s takes %s, not %q", f.Name, takes, wrong.GetValue())
 		}
 	}
+	if _, ok := errors.AsType[*pflag.InvalidSyntaxError](err); ok {
+		return errNotAFlag
+	}
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
 		return err
@@ -192,6 +203,9 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 	if short := unknown.GetSpecifiedShortnames(); short != "" { // Vault's flags have one dash.
 		name, _, _ = strings.Cut(short, "=")
 		err = fmt.Errorf("unknown flag: -%s", name)
+	}
+	if !flagName.MatchString(name) {
+		return errNotAFlag
 	}
 	for _, right := range append([]string{"--" + name}, flagGuesses[name]...) {
 		if flag, isFlag := strings.CutPrefix(strings.Fields(right)[0], "--"); isFlag && cmd.Flag(flag) != nil {

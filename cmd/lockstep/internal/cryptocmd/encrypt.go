@@ -132,6 +132,9 @@ func (a commands) readCiphertext(args []string, i int, file, name string) ([]byt
 	return cli.Base64OrBytes(b)
 }
 
+// longestLikelyKeyName is shorter than any ciphertext in base64.
+const longestLikelyKeyName = 48
+
 func (a commands) decrypt() *cobra.Command {
 	r := &kms.DecryptRequest{}
 	var file string
@@ -147,16 +150,23 @@ With --key, a ciphertext under any other key is refused. Asymmetric keys require
 		Example: `  lockstep decrypt < hello.encrypted
   lockstep decrypt --key alias/app --context purpose=backup --in password.encrypted > password.txt`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			const useKey = "to name a key, which a symmetric ciphertext does not need, use --key KEY"
 			if r.CiphertextBlob, err = a.readCiphertext(args, 0, file, "CIPHERTEXT"); err != nil && len(args) > 0 {
-				return fmt.Errorf("%w; to name a key, which a symmetric ciphertext does not need, use --key KEY", err)
+				return fmt.Errorf("%w; %s", err, useKey)
 			} else if err != nil {
 				return err
 			}
 			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
 				return err
 			}
-			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).Decrypt, r, raw,
+
+			err = connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).Decrypt, r, raw,
 				func(answer *kms.DecryptAnswer) []byte { return answer.Plaintext })
+			// Many key names are valid base64 too.
+			if kms.CodeOf(err) == kms.CodeInvalidCiphertext && len(args) > 0 && len(args[0]) <= longestLikelyKeyName {
+				return fmt.Errorf("%w. The argument was taken as the ciphertext; %s", err, useKey)
+			}
+			return err
 		},
 	}
 	f := cmd.Flags()
