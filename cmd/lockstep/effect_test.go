@@ -105,4 +105,10 @@ func TestRemarksOnNodesThatWereNotAddressed(t *testing.T) {
 	if want := "already has a cluster"; code != 0 || !strings.Contains(said, want) {
 		t.Errorf("init: got %d and %q, want success and %q", code, said, want)
 	}
+
+	env = serve(t, reporting(sys.Health{Initialized: true, HasKeys: true}))
+	env["LOCKSTEP_ADDR"] += "," + serve(t, reporting(sys.Health{Initialized: true, HasKeys: true}))["LOCKSTEP_ADDR"]
+	if _, _, said = lockstep(t, env, "", "operator", "init", "--again"); strings.Contains(said, "Warning") {
+		t.Errorf("init at the nodes of one cluster: got %q, want no warning", said)
+	}
 }

@@ -58,11 +58,15 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 					"none of their keys. To get those back, do not use this cluster: see 'lockstep operator " +
 					"snapshot restore --help'. Otherwise, give the new cluster its own backup.to.")
 			}
-			a.remarkSecondCluster(cmd.Context())
+			mixed := a.onlySomeHaveKeys(cmd.Context())
 
 			answer, err := a.initialize(cmd.Context(), c, r)
 			if err != nil {
 				return err
+			}
+			if mixed { // An empty node has formed a cluster of its own. Any other node would have refused.
+				a.Say("Warning: another of these addresses already has a cluster with keys. Do not use a second one " +
+					"before you have run 'lockstep doctor'.")
 			}
 			return a.Print(answer, func(w io.Writer) {
 				printShares(w, answer.Shares, holders)
@@ -84,18 +88,15 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 	return cli.Calls(cmd, "Init")
 }
 
-// remarkSecondCluster is for an empty node that has formed a cluster of its own. Only such a node accepts an init while
-// another has keys.
-func (a commands) remarkSecondCluster(ctx context.Context) {
+// onlySomeHaveKeys reports whether the addresses include both a node with keys and one without.
+func (a commands) onlySomeHaveKeys(ctx context.Context) bool {
 	if len(a.Addrs()) < 2 {
-		return
+		return false
 	}
 
 	nodes := cli.AskEach(ctx, a.App, a.Addrs(), (*client.Client).Health)
-	if slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && h.HasKeys }) {
-		a.Say("Warning: another of these addresses already has a cluster with keys. Do not use a second one " +
-			"before you have run 'lockstep doctor'.")
-	}
+	return slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && h.HasKeys }) &&
+		slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && !h.HasKeys })
 }
 
 // initialize waits for the cluster to elect a leader and then sends the init request. It resends the request only
