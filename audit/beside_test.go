@@ -3,6 +3,7 @@ package audit
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -54,7 +55,7 @@ func TestChainContinuesFromASharedFile(t *testing.T) {
 		for node, want := range map[string]Found{"a": want, "new": {}} {
 			s, err := OpenOwnFile(path, FileOptions{Node: node})
 			must(t, err)
-			if s.Last() != want || s.path == path {
+			if !reflect.DeepEqual(s.Last(), want) || s.path == path {
 				t.Errorf("%s continues from %+v, want %+v", s.path, s.Last(), want)
 			}
 			must(t, s.Close())
