@@ -3,7 +3,6 @@ package audit
 import (
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -55,7 +54,7 @@ func TestChainContinuesFromASharedFile(t *testing.T) {
 		for node, want := range map[string]Found{"a": want, "new": {}} {
 			s, err := OpenOwnFile(path, FileOptions{Node: node})
 			must(t, err)
-			if !reflect.DeepEqual(s.Last(), want) || s.path == path {
+			if s.Last() != want || s.path == path {
 				t.Errorf("%s continues from %+v, want %+v", s.path, s.Last(), want)
 			}
 			must(t, s.Close())

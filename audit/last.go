@@ -209,10 +209,9 @@ func lastRecord(f io.ReaderAt, size int64, node string) (Found, error) {
 				if node != "" && string(r.Node) != node {
 					continue
 				}
-				found := Found{Seq: link.Seq, Hash: link.Hash, node: string(r.Node),
-					Clean: end == len(text) && bytes.Contains(line, stoppedMark)}
-				found.readTail(text[:end])
-				return found, nil
+				return Found{Seq: link.Seq, Hash: link.Hash, node: string(r.Node),
+					beforeNotices: beforeNotices(text[:end]),
+					Clean:         end == len(text) && bytes.Contains(line, stoppedMark)}, nil
 			}
 		}
 		if look >= min(size, maxScanBytes) {
@@ -221,28 +220,19 @@ func lastRecord(f io.ReaderAt, size int64, node string) (Found, error) {
 	}
 }
 
-// readTail sets beforeNotices and recent from the last lines of a file.
-func (f *Found) readTail(text []byte) {
+// beforeNotices returns Found.beforeNotices for the last lines of a file.
+func beforeNotices(text []byte) (before *chainPos) {
 	var other chainPos
 	for line := range bytes.SplitSeq(text, []byte("\n")) {
-		link, err := chain.ReadLink(line)
-		if err != nil {
-			continue
-		}
-
-		pos := chainPos{link.Seq, link.Hash}
-		f.recent = append(f.recent, pos)
-		if bytes.Contains(line, missedMark) {
-			f.beforeNotices = &other
-		} else {
-			other, f.beforeNotices = pos, nil
+		switch link, err := chain.ReadLink(line); {
+		case err != nil:
+		case bytes.Contains(line, missedMark):
+			before = &other
+		default:
+			other, before = chainPos{link.Seq, link.Hash}, nil
 		}
 	}
-}
-
-// contradicts reports whether the end of the file has a different record with the number of pos.
-func (f Found) contradicts(pos chainPos) bool {
-	return slices.ContainsFunc(f.recent, func(p chainPos) bool { return p.seq == pos.seq && p.hash != pos.hash })
+	return before
 }
 
 // firstRecord returns the link of the first chained line, or the zero Link if the file has no such line.

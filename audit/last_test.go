@@ -55,13 +55,11 @@ func TestLastRecord(t *testing.T) {
 		if err != nil || first.Seq != c.first || last.Seq != c.last {
 			t.Errorf("%s: %d to %d, %v, want %d to %d", c.name, first.Seq, last.Seq, err, c.first, c.last)
 		}
-		if _, want := scanEveryLine([]byte(c.text)); !sameEnd(last, want) {
+		if _, want := scanEveryLine([]byte(c.text)); last != want {
 			t.Errorf("%s: found %+v, want %+v", c.name, last, want)
 		}
 	}
 }
-
-func sameEnd(a, b Found) bool { return a.Seq == b.Seq && a.Hash == b.Hash && a.Clean == b.Clean }
 
 // scanEveryLine finds the first and the last record by reading every line.
 func scanEveryLine(text []byte) (first uint64, last Found) {
@@ -92,7 +90,7 @@ func FuzzLastRecord(f *testing.F) {
 		text = append(text, text[:len(text)-pad]...)
 		first, last := scanEveryLine(text)
 		got, err := lastRecord(bytes.NewReader(text), int64(len(text)), "")
-		if err != nil || !sameEnd(got, last) {
+		if err != nil || got != last {
 			t.Errorf("the last is %+v, %v, want %+v", got, err, last)
 		}
 		if got, err := firstRecord(bytes.NewReader(text), int64(len(text))); err != nil || got.Seq != first {

@@ -73,7 +73,6 @@ type Found struct {
 	node string // the node that wrote the record, if known
 	// beforeNotices is set if the file ends with AuditRecordsMissed. It is the file's last other record, or zero.
 	beforeNotices *chainPos
-	recent        []chainPos // the records in the part of the file that was read
 }
 
 // Signer signs a head of the hash chain: the sequence number and hash of the latest record. No record is written while

@@ -71,26 +71,6 @@ func (s *state) sink(name string) sinkState {
 	return sinkState{name: id}
 }
 
-// namesLostRecords reports whether the state is an old copy from before a power failure, after which a file reused the
-// numbers of unconfirmed records. It is false if a file has lost confirmed records, which nothing may excuse.
-func (s *state) namesLostRecords(sinks []Sink) (lost bool) {
-	for _, sink := range sinks {
-		file, ok := sink.(chainEndFinder)
-		if !ok {
-			continue
-		}
-
-		saved, found := s.sink(sink.Name()), file.Last()
-		if found.Seq < saved.confirmed {
-			return false
-		}
-		if saved.confirmed < saved.accepted.seq && found.contradicts(saved.accepted) {
-			lost = true
-		}
-	}
-	return lost
-}
-
 func (s *state) encode(buf []byte) []byte {
 	b := append(append(buf[:0], stateMagic...), s.node[:]...)
 	b = append(binary.BigEndian.AppendUint64(b, s.end.Seq), s.end.Hash[:]...)
@@ -177,9 +157,6 @@ func openState(o Options) *stateFile {
 	}
 	if previous.node == idOf(o.Node) {
 		f.previous = previous
-	}
-	if f.previous.namesLostRecords(o.Sinks) { // Notices with its hashes would make the file look altered.
-		f.previous.sinks = nil
 	}
 	f.current = state{node: idOf(o.Node), end: f.previous.end}
 	f.began.Store(f.previous.began)

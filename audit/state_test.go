@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -538,41 +537,6 @@ func TestTornNoticeOfAPowerLossIsRepeated(t *testing.T) {
 		h.start()
 		h.wantInFile(3, 7)
 	})
-}
-
-func TestOldStateNamesNoRecordThatTheFileReplaced(t *testing.T) {
-	for _, confirmed := range []bool{false, true} {
-		onHost(t, fmt.Sprint("confirmed ", confirmed), func(t *testing.T, h *host) {
-			h.start()
-			h.calls(3, nil)
-			h.kill()
-			old, err := readState(h.options.StateFile)
-			must(t, err)
-			old.end = Found{Seq: 20, Hash: chain.Hash{1}} // The old copy was made during a large batch.
-			if confirmed {
-				old.sinks[0].confirmed = old.sinks[0].accepted.seq
-			}
-
-			h.truncate(2) // A power failure loses records, and all that the state knew of them.
-			must(t, os.Remove(h.options.StateFile))
-			h.start()
-			h.calls(3, nil)
-			h.kill()
-			before := readTrail(t, h.path)
-
-			must(t, os.WriteFile(h.options.StateFile, old.encode(nil), 0o600))
-			h.start()
-			disputed := false
-			for _, e := range readTrail(t, h.path)[len(before):] {
-				if after := e.number("afterSeq"); e.name == eventMissed && after > 0 {
-					disputed = disputed || e.details["afterHash"] != before[after-1].Hash.String()
-				}
-			}
-			if disputed != confirmed {
-				t.Errorf("a notice disputes a record of the file: got %t, want %t", disputed, confirmed)
-			}
-		})
-	}
 }
 
 func TestStateIsNotRewoundPastConfirmedRecords(t *testing.T) {
