@@ -106,6 +106,8 @@ func TestSecretPutWarnsOfAValueWithoutAField(t *testing.T) {
 		"hunter2AAA==":                                    true,
 		"url=postgres://a:hunter2@db/app?sslmode=require": false,
 		"key=hunter2AAA==":                                false,
+		"hunter2" + strings.Repeat("A", 36) + "=":         true,
+		"A_LONG_NAME_OF_AN_EMPTY_VARIABLE=":               false,
 		"empty=":                                          false,
 	} {
 		code, _, said := lockstep(t, root.env, "", "secret", "put", "kv/a", argument)
@@ -113,6 +115,9 @@ func TestSecretPutWarnsOfAValueWithoutAField(t *testing.T) {
 			t.Errorf("%s: got status %d and %q; want 0, warning: %v, and no value", argument, code, said, want)
 		}
 	}
+
+	root.does("secret put kv/b user=a postgres://db?ssl=on", "secret patch kv/b url=b --remove postgres://db?ssl")
+	root.gets(0, "secret get kv/b", `{"url":"b","user":"a"}`)
 }
 
 func TestSecretGetIntoFile(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -51,11 +52,10 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 		if !utf8.ValidString(arg) {
 			return nil, fmt.Errorf("argument %d after NAME is not UTF-8: set the terminal or the script to UTF-8", i+1)
 		}
-		// A connection URL, a JSON object and padded base64 contain "=" too. Earlier releases accept them.
-		if strings.Contains(name, "://") || name[0] == '{' || value == "=" {
+		if looksLikeValue(name, value) { // Earlier releases accept it.
 			a.Remark(fmt.Sprintf("Warning: argument %d after NAME looks like a value without FIELD=. The text before "+
-				"its first = became a field name, which messages may show. If that is not intended, write the "+
-				"secret again with 'lockstep secret put NAME FIELD=VALUE'.", i+1))
+				"its first = became a field name, which messages may show. To correct that, run 'lockstep secret "+
+				"patch NAME FIELD=VALUE --remove TEXT'.", i+1))
 		}
 		if _, twice := fields[name]; twice {
 			return nil, cli.UsageErrorf("the field %q is given twice", name)
@@ -80,6 +80,15 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 		fields[name] = value
 	}
 	return envfile.Encode(fields), nil
+}
+
+// base64Key matches the base64 of a key before its padding. So long a name would usually contain an underscore.
+var base64Key = regexp.MustCompile(`^[A-Za-z0-9+/]{27,}$`)
+
+// looksLikeValue reports whether an argument that was split at its first "=" is a URL, a JSON object or padded base64.
+func looksLikeValue(name, value string) bool {
+	isBase64 := value == "=" || (value == "" && base64Key.MatchString(name))
+	return isBase64 || strings.Contains(name, "://") || name[0] == '{'
 }
 
 // fieldValue returns the text that a VALUE stands for: that of a file, that of standard input, or itself.
