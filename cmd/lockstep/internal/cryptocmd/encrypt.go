@@ -163,7 +163,8 @@ With --key, a ciphertext under any other key is refused. Asymmetric keys require
 			err = connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).Decrypt, r, raw,
 				func(answer *kms.DecryptAnswer) []byte { return answer.Plaintext })
 			// Many key names are valid base64 too.
-			if kms.CodeOf(err) == kms.CodeInvalidCiphertext && len(args) > 0 && len(args[0]) <= longestLikelyKeyName {
+			mayBeKey := r.KeyID == "" && len(args) > 0 && len(args[0]) <= longestLikelyKeyName
+			if mayBeKey && kms.CodeOf(err) == kms.CodeInvalidCiphertext {
 				return fmt.Errorf("%w. The argument was taken as the ciphertext; %s", err, useKey)
 			}
 			return err
