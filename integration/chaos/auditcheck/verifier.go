@@ -119,6 +119,31 @@ func (l Log) disowned(c Copy) bool {
 	return false
 }
 
+// disputed reports whether a gap notice names a record that the node's own file has replaced. That takes a power cut,
+// and then a copy of the state from before it. The verifier cannot tell this from an altered record.
+func (l Log) disputed() bool {
+	type notice struct {
+		AfterSeq  uint64
+		AfterHash string
+	}
+	if !l.StateDamaged {
+		return false
+	}
+
+	hashes := map[uint64]string{}
+	for line := range bytes.Lines(l.Copies[0].Lines) {
+		for _, n := range details[notice](line, "AuditRecordsMissed") {
+			if hash, ok := hashes[n.AfterSeq]; ok && hash != n.AfterHash {
+				return true
+			}
+		}
+		for link := range records(line) {
+			hashes[link.Seq] = link.Hash.String()
+		}
+	}
+	return false
+}
+
 // unprovable returns the gaps of a file that the verifier is documented to reject: they contain the first record or an
 // anchored one, and the node restarted before it signed their notice. Anyone could have added such a notice.
 func (c Copy) unprovable() (gaps []verify.Range) {
@@ -199,7 +224,10 @@ func (r *Run) checkCopy(i, sink int) error {
 		o.Checkpoint = nil
 		report, err = runVerifier(o, unprovable, c.Lines)
 	}
-	if err != nil {
+	if err != nil && log.disputed() {
+		r.Count("copy-disputed")
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if len(report.Nodes) != 1 {
@@ -253,7 +281,7 @@ func (r *Run) checkIncarnations(i, sink int, o verify.Options) error {
 	var texts [][]byte
 	var unprovable []verify.Range
 	for _, log := range r.Logs[:i+1] {
-		if log.Node != r.Logs[i].Node || r.unknown(log) || log.disowned(log.Copies[sink]) {
+		if log.Node != r.Logs[i].Node || r.unknown(log) || log.disowned(log.Copies[sink]) || log.disputed() {
 			continue
 		}
 		if c := log.Copies[sink]; c.contents().last > 0 && !r.endsEarly(log, c) {
@@ -272,7 +300,9 @@ func (r *Run) checkIncarnations(i, sink int, o verify.Options) error {
 	if err != nil {
 		return fmt.Errorf("with the earlier incarnations: %w", err)
 	}
-	if len(report.Nodes) != chains {
+	// Files whose beginning is unaccounted for may pass for the unsigned end of another incarnation.
+	beginsLate := slices.ContainsFunc(unprovable, func(g verify.Range) bool { return g.From == 1 })
+	if len(report.Nodes) != chains && !beginsLate {
 		return fmt.Errorf("the verifier finds %d chains in %d", len(report.Nodes), chains)
 	}
 	r.Count("copy-of-replaced-node")
