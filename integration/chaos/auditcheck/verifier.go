@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/verify"
@@ -119,29 +120,47 @@ func (l Log) disowned(c Copy) bool {
 	return false
 }
 
-// disputed reports whether a gap notice names a record that the node's own file has replaced. That takes a power cut,
-// and then a copy of the state from before it. The verifier cannot tell this from an altered record.
-func (l Log) disputed() bool {
+// disputed returns the faults to expect if a gap notice names a record that the node's own file has replaced. That
+// takes a power cut, and then a copy of the state from before it. The verifier cannot tell this from an altered record.
+func (l Log) disputed() (faults []string) {
 	type notice struct {
-		AfterSeq  uint64
-		AfterHash string
+		AfterSeq, ToSeq uint64
+		AfterHash       string
 	}
 	if !l.StateDamaged {
-		return false
+		return nil
 	}
 
 	hashes := map[uint64]string{}
 	for line := range bytes.Lines(l.Copies[0].Lines) {
 		for _, n := range details[notice](line, "AuditRecordsMissed") {
 			if hash, ok := hashes[n.AfterSeq]; ok && hash != n.AfterHash {
-				return true
+				// The notice also links to a lost record, whose replacement a collector may have.
+				faults = append(faults, fmt.Sprintf("record %d was altered, because the gap notice", n.AfterSeq),
+					fmt.Sprintf("record %d does not link", n.ToSeq+1))
 			}
 		}
 		for link := range records(line) {
 			hashes[link.Seq] = link.Hash.String()
 		}
 	}
-	return false
+	return faults
+}
+
+// A rejection is the faults that the verifier finds in an untouched log.
+type rejection []verify.Finding
+
+func (r rejection) Error() string { return fmt.Sprint("the verifier rejects an untouched log: ", r[0]) }
+
+// rejectsOnlyFor reports whether err is a rejection in which each fault contains one of the expected texts.
+func rejectsOnlyFor(err error, expected []string) bool {
+	faults, rejected := errors.AsType[rejection](err)
+	for _, fault := range faults {
+		if !slices.ContainsFunc(expected, func(text string) bool { return strings.Contains(fault.Text, text) }) {
+			return false
+		}
+	}
+	return rejected
 }
 
 // unprovable returns the gaps of a file that the verifier is documented to reject: they contain the first record or an
@@ -186,10 +205,11 @@ func runVerifier(o verify.Options, unprovable []verify.Range, texts ...[]byte) (
 	if err != nil {
 		return nil, err
 	}
-	for _, fault := range report.Faults() {
-		if !slices.ContainsFunc(unprovable, func(g verify.Range) bool { return g.From == fault.Seq }) {
-			return nil, fmt.Errorf("the verifier rejects an untouched log: %v", fault)
-		}
+	faults := slices.DeleteFunc(report.Faults(), func(fault verify.Finding) bool {
+		return slices.ContainsFunc(unprovable, func(g verify.Range) bool { return g.From == fault.Seq })
+	})
+	if len(faults) > 0 {
+		return nil, rejection(faults)
 	}
 	return report, nil
 }
@@ -224,7 +244,7 @@ func (r *Run) checkCopy(i, sink int) error {
 		o.Checkpoint = nil
 		report, err = runVerifier(o, unprovable, c.Lines)
 	}
-	if err != nil && log.disputed() {
+	if err != nil && rejectsOnlyFor(err, log.disputed()) {
 		r.Count("copy-disputed")
 		return nil
 	} else if err != nil {
@@ -281,7 +301,7 @@ func (r *Run) checkIncarnations(i, sink int, o verify.Options) error {
 	var texts [][]byte
 	var unprovable []verify.Range
 	for _, log := range r.Logs[:i+1] {
-		if log.Node != r.Logs[i].Node || r.unknown(log) || log.disowned(log.Copies[sink]) || log.disputed() {
+		if log.Node != r.Logs[i].Node || r.unknown(log) || log.disowned(log.Copies[sink]) || len(log.disputed()) > 0 {
 			continue
 		}
 		if c := log.Copies[sink]; c.contents().last > 0 && !r.endsEarly(log, c) {
