@@ -31,6 +31,17 @@ func TestGuesses(t *testing.T) {
 	}
 }
 
+func TestDecryptAdvisesTheKeyFlagOnlyWithoutIt(t *testing.T) {
+	root := newRoot(t)
+	root.does("key create --alias orders")
+	for line, want := range map[string]bool{"decrypt payments": true, "decrypt payments --key orders": false} {
+		_, _, problem := lockstep(t, root.env, "", strings.Fields(line)...)
+		if !strings.Contains(problem, "invalid_ciphertext") || strings.Contains(problem, "--key KEY") != want {
+			t.Errorf("%s: %s", line, problem)
+		}
+	}
+}
+
 func TestNoSlipSuggestsARemoval(t *testing.T) {
 	t.Parallel()
 	root := newRootCommand(cli.SystemStreams())
