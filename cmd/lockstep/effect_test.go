@@ -1,9 +1,14 @@
 package main
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -98,17 +103,33 @@ func TestRemarksOnNodesThatWereNotAddressed(t *testing.T) {
 	if want := "b cannot be reached"; !strings.Contains(said, want) {
 		t.Errorf("unseal: got %q, want %q", said, want)
 	}
+}
 
-	env := serve(t, &node{})
-	env["LOCKSTEP_ADDR"] += "," + serve(t, reporting(sys.Health{Initialized: true, HasKeys: true}))["LOCKSTEP_ADDR"]
-	code, _, said := lockstep(t, env, "", "operator", "init")
-	if want := "already has a cluster"; code != 0 || !strings.Contains(said, want) {
-		t.Errorf("init: got %d and %q, want success and %q", code, said, want)
+func TestInitWarnsOfASecondCluster(t *testing.T) {
+	t.Parallel()
+	withKeys := func() string {
+		return serve(t, &node{forming: slices.Repeat([]sys.Health{{Initialized: true, HasKeys: true}}, 20),
+			early: []error{kms.Errorf(kms.CodeAlreadyInitialized, "The cluster is initialized.")}})["LOCKSTEP_ADDR"]
 	}
+	empty := serve(t, &node{})["LOCKSTEP_ADDR"]
 
-	env = serve(t, reporting(sys.Health{Initialized: true, HasKeys: true}))
-	env["LOCKSTEP_ADDR"] += "," + serve(t, reporting(sys.Health{Initialized: true, HasKeys: true}))["LOCKSTEP_ADDR"]
-	if _, _, said = lockstep(t, env, "", "operator", "init", "--again"); strings.Contains(said, "Warning") {
-		t.Errorf("init at the nodes of one cluster: got %q, want no warning", said)
+	// This node answers only after init has checked for backups and for keys.
+	target, err := url.Parse(serve(t, &node{})["LOCKSTEP_ADDR"])
+	mustSucceed(t, err)
+	var requests atomic.Int32
+	starting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1) <= 2 {
+			panic(http.ErrAbortHandler)
+		}
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	defer starting.Close()
+
+	for first, creates := range map[string]bool{empty: true, starting.URL: true, withKeys(): false} {
+		env := map[string]string{"LOCKSTEP_ADDR": first + "," + withKeys()}
+		code, _, said := lockstep(t, env, "", "operator", "init")
+		if (code == 0) != creates || strings.Contains(said, "already has a cluster") != creates {
+			t.Errorf("got %d and %q, want a new cluster and a warning: %t", code, said, creates)
+		}
 	}
 }

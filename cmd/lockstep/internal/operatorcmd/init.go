@@ -58,13 +58,13 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 					"none of their keys. To get those back, do not use this cluster: see 'lockstep operator " +
 					"snapshot restore --help'. Otherwise, give the new cluster its own backup.to.")
 			}
-			mixed := a.onlySomeHaveKeys(cmd.Context())
+			keysExist := a.anyHasKeys(cmd.Context())
 
 			answer, err := a.initialize(cmd.Context(), c, r)
 			if err != nil {
 				return err
 			}
-			if mixed { // An empty node has formed a cluster of its own. Any other node would have refused.
+			if keysExist { // A cluster with keys refuses init, so an empty node has formed a cluster of its own.
 				a.Say("Warning: another of these addresses already has a cluster with keys. Do not use a second one " +
 					"before you have run 'lockstep doctor'.")
 			}
@@ -88,15 +88,14 @@ To encrypt the shares, pass --recipient once for each holder. Each share is then
 	return cli.Calls(cmd, "Init")
 }
 
-// onlySomeHaveKeys reports whether the addresses include both a node with keys and one without.
-func (a commands) onlySomeHaveKeys(ctx context.Context) bool {
+// anyHasKeys reports whether there are several addresses, and a node at one of them has keys.
+func (a commands) anyHasKeys(ctx context.Context) bool {
 	if len(a.Addrs()) < 2 {
 		return false
 	}
 
 	nodes := cli.AskEach(ctx, a.App, a.Addrs(), (*client.Client).Health)
-	return slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && h.HasKeys }) &&
-		slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && !h.HasKeys })
+	return slices.ContainsFunc(nodes, func(h *client.Health) bool { return h != nil && h.HasKeys })
 }
 
 // initialize waits for the cluster to elect a leader and then sends the init request. It resends the request only
