@@ -74,16 +74,17 @@ func (r *Run) anchor(l Log) (seq uint64) {
 	return seq
 }
 
-// endsEarly reports whether a copy ends before the log's anchor. Records that the node has abandoned do not count, but
-// an old copy of its state can make it continue after them.
+// endsEarly reports whether a copy has neither the log's anchored record nor a later head. Unsigned records after the
+// anchor do not count, because anyone could append them to a truncated copy. Nor do records that the node has
+// abandoned, although an old copy of its state can make it continue after them.
 func (r *Run) endsEarly(l Log, c Copy) bool {
 	own, anchor := l.Copies[0].contents(), r.anchor(l)
 	var abandoned chain.Hash
-	for link := range records(c.Lines) {
+	for link, line := range records(c.Lines) {
 		replaced, follows := own.present[link.Seq], link.Seq > 1 && link.Prev == abandoned
 		if !own.hashes[link.Hash] && (replaced || follows) {
 			abandoned = link.Hash
-		} else if link.Seq >= anchor {
+		} else if link.Seq == anchor || (link.Seq > anchor && hasHead(line)) {
 			return false
 		}
 	}
@@ -235,7 +236,7 @@ func (r *Run) checkCopy(i, sink int) error {
 	}
 	unprovable := c.unprovable()
 	report, err := runVerifier(o, unprovable, c.Lines)
-	if r.endsEarly(log, c) { // The node ended during an outage of the sink, which looks like truncation.
+	if r.endsEarly(log, c) { // The sink got no signature after its outage, which looks like truncation.
 		isOurs := func(a chain.Anchor) bool { return a.Node == log.Node && a.Seq == anchor }
 		if err == nil && !slices.ContainsFunc(report.Absent, isOurs) {
 			return errors.New("the verifier accepts a copy that ends before the checkpoint")
