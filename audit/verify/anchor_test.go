@@ -212,3 +212,16 @@ func TestUnsignedLoss(t *testing.T) {
 	refused(t, Options{Checkpoint: tr.checkpoint(20)}, []string{text}, 17, "no signature covers it")
 	accepted(t, Options{Checkpoint: tr.checkpoint(28)}, []string{text})
 }
+
+// A collector misses the checkpoint's record, and recovers while the node is sealed. Each documented remedy works.
+func TestCollectorRecoversWhileSealed(t *testing.T) {
+	tr := base().calls(9).head().stopped().missed(syslog, 16).startedFrom(22, true, "b1").stopped()
+	o := Options{Checkpoint: tr.checkpoint(20), Sink: syslog}
+	refused(t, o, []string{tr.without(17, 22)}, 17, "no signature covers it")
+
+	accepted(t, Options{Checkpoint: o.Checkpoint}, []string{tr.all()})
+	accepted(t, Options{Checkpoint: tr.checkpoint(10), Sink: syslog}, []string{tr.without(17, 22)})
+
+	tr.started(true, "b1").found(20, tr.hash(20), 0)
+	accepted(t, o, []string{tr.without(17, 22)}, "records 17 to 22: the sink was unavailable")
+}
