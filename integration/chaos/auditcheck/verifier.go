@@ -79,12 +79,15 @@ func (r *Run) anchor(l Log) (seq uint64) {
 // abandoned, although an old copy of its state can make it continue after them.
 func (r *Run) endsEarly(l Log, c Copy) bool {
 	own, anchor := l.Copies[0].contents(), r.anchor(l)
+	// An unprovable gap has its own rule, under which the copy is also checked with the other incarnations.
+	excused := slices.ContainsFunc(c.unprovable(), func(g verify.Range) bool { return covers(g, anchor) })
+
 	var abandoned chain.Hash
 	for link, line := range records(c.Lines) {
 		replaced, follows := own.present[link.Seq], link.Seq > 1 && link.Prev == abandoned
 		if !own.hashes[link.Hash] && (replaced || follows) {
 			abandoned = link.Hash
-		} else if link.Seq == anchor || (link.Seq > anchor && hasHead(line)) {
+		} else if link.Seq == anchor || (link.Seq > anchor && (excused || hasHead(line))) {
 			return false
 		}
 	}
@@ -193,6 +196,8 @@ func (c Copy) unprovable() (gaps []verify.Range) {
 	return append(gaps, unsigned...)
 }
 
+func covers(r verify.Range, seq uint64) bool { return r.From <= seq && seq <= r.To }
+
 func hasHead(lines []byte) bool { return bytes.Contains(lines, []byte(`"eventName":"AuditHead"`)) }
 
 // runVerifier returns an error if the verifier finds a fault, except at the start of one of the given gaps.
@@ -272,8 +277,7 @@ func (r *Run) checkCopy(i, sink int) error {
 // compare returns an error unless a verdict names exactly the missing records.
 func (t contents) compare(verdict verify.Node, anchored bool, log Log) error {
 	for seq := uint64(1); seq <= t.last; seq++ {
-		covers := func(r verify.Range) bool { return r.From <= seq && seq <= r.To }
-		reported := slices.ContainsFunc(verdict.Missing, covers)
+		reported := slices.ContainsFunc(verdict.Missing, func(r verify.Range) bool { return covers(r, seq) })
 		// After a fork, the copy may have an abandoned record of this number instead of the chain's.
 		abandoned := log.stateLost() && !t.unbroken
 		if !reported && !t.present[seq] || reported && t.present[seq] && !abandoned {
