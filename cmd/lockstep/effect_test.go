@@ -133,3 +133,14 @@ func TestInitWarnsOfASecondCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestInitOfEmptyNodesDoesNotWarn(t *testing.T) {
+	t.Parallel()
+	env := serve(t, &node{})
+	env["LOCKSTEP_ADDR"] += "," + serve(t, &node{})["LOCKSTEP_ADDR"]
+
+	code, _, said := lockstep(t, env, "", "operator", "init")
+	if code != 0 || strings.Contains(said, "already has a cluster") {
+		t.Errorf("got %d and %q, want a new cluster without a warning", code, said)
+	}
+}
