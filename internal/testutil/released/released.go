@@ -29,7 +29,7 @@ import (
 )
 
 // Last is the number of the latest release.
-const Last = 6
+const Last = 7
 
 // CheckPromises checks that the current code keeps the compatibility promises of every release, and fails the test
 // otherwise. name selects the file of promises in each release's directory. The parameter now describes the current
