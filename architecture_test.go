@@ -231,7 +231,7 @@ var outsideCore = map[string][]string{
 	"they define and check messages, on which the core decides": {
 		"kms", "kms/ceremony", "kms/redact", "service/validate", "service/paging", "server/kmserr"},
 	"they only delay or refuse work": {
-		"auth/limit", "service/fairqueue", "internal/connlimit", "internal/limits", "server/disk", "server/memory"},
+		"auth/limit", "internal/fairqueue", "internal/connlimit", "internal/limits", "server/disk", "server/memory"},
 	"they carry or search audit records that are already chained, so verification detects damage": {
 		"audit/index", "audit/seekgzip", "audit/sink"},
 	"it holds only encrypted backups, which the core verifies and selects for deletion": {"server/backup/store"},

@@ -10,10 +10,10 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/fairqueue"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/service/fairqueue"
 )
 
 // Change holds the writes that an operation has decided on, and the response to return once they are applied. The

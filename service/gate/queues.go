@@ -4,8 +4,8 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/fairqueue"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/fairqueue"
 	"github.com/lockstep-kms/lockstep/service/keystore"
 )
 

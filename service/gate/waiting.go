@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/fairqueue"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/fairqueue"
 )
 
 // This file is how a request waits for other requests or for a service. api/door/DESIGN.md has the reasons.

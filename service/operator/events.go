@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/index"
+	"github.com/lockstep-kms/lockstep/internal/fairqueue"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/service/fairqueue"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
 	"github.com/lockstep-kms/lockstep/service/validate"
