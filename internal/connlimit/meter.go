@@ -38,6 +38,7 @@ func (l meteredListener) Accept() (net.Conn, error) {
 type meteredConn struct {
 	net.Conn
 	pool     *Pool
+	entry    *entry       // guarded by pool.mu; saves each request two lookups in pool.open
 	received atomic.Int64 // bytes since the last response
 	largest  atomic.Int64 // size of the largest request that has ended, up to largeRequest
 	settled  atomic.Bool  // see the function settled

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/fairqueue"
 )
 
 const (
@@ -34,7 +36,7 @@ type Pool struct {
 
 	limit      func() int
 	onFull     func(closed net.Addr)
-	handshakes chan struct{} // has an element for each turn; see AwaitHandshake
+	handshakes *fairqueue.Set // see AwaitHandshake
 
 	mu                    sync.Mutex // guards the remaining fields
 	open                  map[net.Conn]*entry
@@ -51,7 +53,7 @@ type Pool struct {
 func NewPool(limit func() int, onFull func(closed net.Addr)) *Pool {
 	return &Pool{limit: limit, Floor: limit, onFull: onFull,
 		open: map[net.Conn]*entry{}, pinned: map[*entry]func() bool{},
-		handshakes: make(chan struct{}, handshakesPerCore*runtime.GOMAXPROCS(0)),
+		handshakes: fairqueue.New(handshakesPerCore*runtime.GOMAXPROCS(0), fairqueue.Unlimited),
 		queues:     queues{bySource: map[netip.Prefix]*[states]queue{}}}
 }
 
@@ -115,9 +117,7 @@ func (p *Pool) makeRoom(n int, from netip.Prefix) (evicted []*entry, ok bool) {
 func (p *Pool) shouldWait(from netip.Prefix) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.arrivals.Len() > 0 && time.Since(oldest(&p.arrivals).since) >= Grace {
-		p.move(oldest(&p.arrivals), anonymous)
-	}
+	p.expireArrivals()
 	if len(p.open) < p.capacity() {
 		return false
 	}
@@ -131,6 +131,17 @@ func (p *Pool) shouldWait(from netip.Prefix) bool {
 	return time.Since(p.burstBegan) < burstTime
 }
 
+// expireArrivals makes the connections anonymous whose Grace has passed. The caller holds mu.
+func (p *Pool) expireArrivals() {
+	for p.arrivals.Len() > 0 {
+		oldest := p.arrivals.Front().Value.(*entry)
+		if time.Since(oldest.arrivalBegan) < Grace {
+			return
+		}
+		p.move(oldest, anonymous)
+	}
+}
+
 func (p *Pool) add(e *entry) (evicted []*entry, added bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,6 +152,9 @@ func (p *Pool) add(e *entry) (evicted []*entry, added bool) {
 	}
 
 	p.open[e.conn] = e
+	if c, ok := e.conn.(*meteredConn); ok {
+		c.entry = e
+	}
 	p.move(e, arriving)
 	return evicted, true
 }
@@ -155,6 +169,7 @@ func (p *Pool) move(e *entry, to state) {
 	}
 	if to == arriving {
 		e.arrival = p.arrivals.PushBack(e)
+		e.arrivalBegan = time.Now()
 	}
 	p.queues.move(e, to)
 }
@@ -163,15 +178,27 @@ func (p *Pool) remove(e *entry) {
 	p.move(e, unlisted)
 	delete(p.pinned, e)
 	delete(p.open, e.conn)
+	if c, ok := e.conn.(*meteredConn); ok {
+		c.entry = nil
+	}
 	p.excess -= e.excess
 	close(e.removed)
+}
+
+// find returns the entry of a connection, or nil if it is not open. The caller holds mu.
+func (p *Pool) find(conn net.Conn) *entry {
+	conn = socket(conn)
+	if c, ok := conn.(*meteredConn); ok {
+		return c.entry
+	}
+	return p.open[conn]
 }
 
 // update calls change with mu held, if the connection is open.
 func (p *Pool) update(conn net.Conn, change func(*entry)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if e := p.open[socket(conn)]; e != nil {
+	if e := p.find(conn); e != nil {
 		change(e)
 		if c, ok := e.conn.(*meteredConn); ok {
 			c.settled.Store(e.authenticated && e.state == busy)

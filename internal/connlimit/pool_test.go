@@ -209,3 +209,60 @@ func TestLargeRequestsLowerTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func addMetered(p *Pool) net.Conn {
+	conn, _ := p.Metered(&sender{}).Accept()
+	p.Add(conn)
+	return conn
+}
+
+func TestRequestOnAuthenticatedConnectionAllocatesNothing(t *testing.T) {
+	p := poolOf(new(10))
+	conn := addMetered(p)
+
+	got := testing.AllocsPerRun(100, func() {
+		p.Receiving(conn)
+		p.Serving(conn)
+		p.Authenticated(conn)
+		p.Idle(conn)
+	})
+	if got != 0 {
+		t.Errorf("got %v allocations for a request, want 0", got)
+	}
+}
+
+func TestPoolIgnoresEvictedMeteredConnection(t *testing.T) {
+	p := poolOf(new(1))
+	evicted := addMetered(p)
+	p.Idle(evicted)
+	addMetered(p)
+
+	p.Idle(evicted)
+	if got := p.queues.total[anonymous]; got != 0 {
+		t.Errorf("got %d anonymous connections, want 0", got)
+	}
+}
+
+func TestQueueKeepsItsOrderAfterAnyRemoval(t *testing.T) {
+	for removed := range 3 {
+		var q queue
+		entries := []*entry{{}, {}, {}}
+		for _, e := range entries {
+			q.push(e)
+		}
+
+		moved := entries[removed]
+		q.remove(moved)
+		q.push(moved)
+
+		for i, want := range append(slices.Delete(entries, removed, removed+1), moved) {
+			if q.oldest != want {
+				t.Fatalf("after moving entry %d: got %p at position %d, want %p", removed, q.oldest, i, want)
+			}
+			q.remove(want)
+		}
+		if q != (queue{}) {
+			t.Errorf("after moving entry %d: got %+v, want an empty queue", removed, q)
+		}
+	}
+}

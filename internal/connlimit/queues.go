@@ -28,18 +28,50 @@ type entry struct {
 	excess        int           // its memory beyond MinCost
 	removed       chan struct{} // closed when the entry leaves the Pool
 
-	state          state
-	source         *[states]queue // the queues of its address, unless it is unlisted
-	since          time.Time      // of the state
-	place, arrival *list.Element  // in its queue, and in Pool.arrivals
+	state        state
+	source       *[states]queue // the queues of its address, unless it is unlisted
+	older, newer *entry         // its neighbors in its queue
+	lastMove     uint64         // queues.moves when it entered its state
+
+	// These fields are valid in the state arriving.
+	arrival      *list.Element // in Pool.arrivals
+	arrivalBegan time.Time
 }
 
-func oldest(l *list.List) *entry { return l.Front().Value.(*entry) }
-
-// queue holds the entries of one source in one state, oldest first.
+// queue holds the entries of one source in one state. Every request moves an entry twice, and a list.List would
+// allocate each time.
 type queue struct {
-	list.List
-	rank int // index in the state's ranking, unless the queue is empty
+	oldest, newest *entry
+	length         int
+	rank           int // index in the state's ranking, unless the queue is empty
+}
+
+func (q *queue) push(e *entry) {
+	e.older = q.newest
+	if e.older == nil {
+		q.oldest = e
+	} else {
+		e.older.newer = e
+	}
+	q.newest = e
+	q.length++
+}
+
+func (q *queue) remove(e *entry) {
+	if e.older == nil {
+		q.oldest = e.newer
+	} else {
+		e.older.newer = e.newer
+	}
+
+	if e.newer == nil {
+		q.newest = e.older
+	} else {
+		e.newer.older = e.older
+	}
+
+	e.older, e.newer = nil, nil
+	q.length--
 }
 
 // queues finds the connection to evict without a scan, because a flood asks for one with every new connection.
@@ -47,33 +79,34 @@ type queues struct {
 	bySource map[netip.Prefix]*[states]queue
 	longest  [states]ranking
 	total    [states]int
+	moves    uint64 // orders entries by age, which is cheaper than reading the clock
 }
 
 // victim returns the entry to evict for a new connection from a source, or nil if that connection is to be refused.
 // There must be at least one entry.
 func (q *queues) victim(newcomer netip.Prefix) *entry {
 	if r := q.longest[anonymous]; len(r) > 0 {
-		return oldest(&r[0].List)
+		return r[0].oldest
 	}
 	// The least harmful state goes first, unless one source has taken most of the pool in a more harmful one.
 	var heaviest *[states]queue
 	threshold := 0
 	for s := idle; s <= busy; s++ {
-		if r := q.longest[s]; len(r) > 0 && r[0].Len() > threshold {
-			heaviest = q.bySource[oldest(&r[0].List).from]
+		if r := q.longest[s]; len(r) > 0 && r[0].length > threshold {
+			heaviest = q.bySource[r[0].oldest.from]
 		}
 		threshold = 2 * (threshold + q.total[s])
 	}
 	for s := idle; s < busy; s++ {
-		if heaviest[s].Len() > 0 {
-			return oldest(&heaviest[s].List)
+		if heaviest[s].length > 0 {
+			return heaviest[s].oldest
 		}
 	}
-	if heaviest[busy].Len() > 2*q.heldBy(newcomer)+1 {
-		return oldest(&heaviest[busy].List)
+	if heaviest[busy].length > 2*q.heldBy(newcomer)+1 {
+		return heaviest[busy].oldest
 	}
-	if own := q.bySource[newcomer]; own != nil && own[idle].Len() > 0 {
-		return oldest(&own[idle].List)
+	if own := q.bySource[newcomer]; own != nil && own[idle].length > 0 {
+		return own[idle].oldest
 	}
 	return nil
 }
@@ -81,7 +114,7 @@ func (q *queues) victim(newcomer netip.Prefix) *entry {
 func (q *queues) heldBy(from netip.Prefix) (n int) {
 	if source := q.bySource[from]; source != nil {
 		for s := range source {
-			n += source[s].Len()
+			n += source[s].length
 		}
 	}
 	return n
@@ -95,8 +128,11 @@ func (q *queues) move(e *entry, to state) {
 		e.source = new([states]queue)
 		q.bySource[e.from] = e.source
 	}
+
+	q.moves++
 	e.state = to
-	e.since = time.Now()
+	e.lastMove = q.moves
+
 	if to != unlisted {
 		q.longest[to].add(&e.source[to], e)
 		q.total[to]++
@@ -109,8 +145,8 @@ func (q *queues) move(e *entry, to state) {
 type ranking []*queue
 
 func (r *ranking) add(q *queue, e *entry) {
-	e.place = q.PushBack(e)
-	if q.Len() == 1 {
+	q.push(e)
+	if q.length == 1 {
 		heap.Push(r, q)
 	} else {
 		heap.Fix(r, q.rank)
@@ -118,8 +154,8 @@ func (r *ranking) add(q *queue, e *entry) {
 }
 
 func (r *ranking) remove(q *queue, e *entry) {
-	q.Remove(e.place)
-	if q.Len() == 0 {
+	q.remove(e)
+	if q.length == 0 {
 		heap.Remove(r, q.rank)
 	} else {
 		heap.Fix(r, q.rank)
@@ -129,10 +165,10 @@ func (r *ranking) remove(q *queue, e *entry) {
 func (r ranking) Len() int { return len(r) }
 
 func (r ranking) Less(i, j int) bool {
-	if r[i].Len() != r[j].Len() {
-		return r[i].Len() > r[j].Len()
+	if r[i].length != r[j].length {
+		return r[i].length > r[j].length
 	}
-	return oldest(&r[i].List).since.Before(oldest(&r[j].List).since)
+	return r[i].oldest.lastMove < r[j].oldest.lastMove
 }
 
 func (r ranking) Swap(i, j int) {
