@@ -46,21 +46,23 @@ func newConn(l *Listener, accepted net.Conn) *conn {
 func (c *conn) serve() net.Conn {
 	defer c.recoverPanic()
 	defer func() { c.in.drop(len(c.in.bytes)) }()
+
 	s := c.l.server
-	open := c.onWorker((*conn).open)
+	serveNext := c.asJob(c.serveNext) // Making a job allocates, so all requests share this one.
+	open := c.l.workers.run(c.asJob(c.open))
 	for limit := s.ReadHeaderTimeout; open && c.awaitIdle(limit, c.in.begin); limit = s.IdleTimeout {
-		open = c.onWorker((*conn).serveNext)
+		open = c.l.workers.run(serveNext)
 	}
 	return c.rest
 }
 
-// onWorker runs a step, which reports whether this package goes on serving the connection. A panic ends the connection.
-func (c *conn) onWorker(step func(*conn) bool) (open bool) {
-	c.l.workers.run(func() {
+// asJob prepares a step for a worker. The step reports whether this package goes on serving the connection. A panic
+// ends the connection.
+func (c *conn) asJob(step func() bool) func() bool {
+	return func() bool {
 		defer c.recoverPanic() // Only here does the stack show the handler.
-		open = step(c)
-	})
-	return open
+		return step()
+	}
 }
 
 func (c *conn) recoverPanic() {

@@ -25,20 +25,21 @@ type workers struct {
 
 // worker is a coroutine. Unlike a send to another goroutine, switching to it wakes no thread.
 type worker struct {
-	job    func()
-	resume func() (struct{}, bool)
+	job    func() bool
+	resume func() (result, ok bool)
 	stop   func()
 }
 
-// run calls job and waits for it. The number of concurrent jobs has no limit.
-func (p *workers) run(job func()) {
+// run calls job and returns its result. The number of concurrent jobs has no limit.
+func (p *workers) run(job func() bool) bool {
 	w := p.take()
 	w.job = job
-	w.resume()
+	result, _ := w.resume()
 	w.job = nil
 	if !p.keep(w) {
 		w.stop()
 	}
+	return result
 }
 
 func (p *workers) take() *worker {
@@ -50,9 +51,9 @@ func (p *workers) take() *worker {
 		return w
 	}
 	w := new(worker)
-	w.resume, w.stop = iter.Pull(func(yield func(struct{}) bool) {
-		for more := true; more; more = yield(struct{}{}) {
-			w.job()
+	w.resume, w.stop = iter.Pull(func(yield func(bool) bool) {
+		for more := true; more; {
+			more = yield(w.job())
 		}
 	})
 	return w

@@ -28,10 +28,10 @@ func TestIdleConnectionsShareOneWorkerAndBorrowNoBuffer(t *testing.T) {
 func TestWorkersEndAfterABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p workers
-		burst, late := make(chan struct{}), make(chan struct{})
-		go p.run(func() { <-late })
+		burst, late := make(chan bool), make(chan bool)
+		go p.run(func() bool { return <-late })
 		for range 2 * maxIdleWorkers {
-			go p.run(func() { <-burst })
+			go p.run(func() bool { return <-burst })
 		}
 		synctest.Wait()
 		close(burst)
@@ -48,7 +48,7 @@ func TestIdleWorkersExpire(t *testing.T) {
 		var p workers
 		defer p.close()
 		for range 2 {
-			p.run(func() {})
+			p.run(func() bool { return true })
 			time.Sleep(maxIdleTime)
 			if synctest.Wait(); len(p.idle) != 0 {
 				t.Errorf("%d workers are kept", len(p.idle))
