@@ -3,9 +3,17 @@ package availability
 import (
 	"cmp"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
@@ -15,6 +23,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,6 +44,7 @@ func must(t *testing.T, err error) {
 type fakeNode struct {
 	stopping, frozen atomic.Bool
 	failedChecks     atomic.Int32
+	passedChecks     atomic.Int32
 	finish           chan struct{}
 }
 
@@ -52,6 +62,8 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	case n.stopping.Load():
 		n.failedChecks.Add(1)
 		w.WriteHeader(http.StatusServiceUnavailable)
+	default:
+		n.passedChecks.Add(1)
 	}
 }
 
@@ -137,7 +149,7 @@ func TestHAProxyPassesSlowCalls(t *testing.T) {
 					}
 				}))
 
-			const burst = 200 // more than a backend takes at once
+			const burst = 400 // more than a backend takes at once
 			var sent, finished sync.WaitGroup
 			for i := range burst {
 				sent.Add(1)
@@ -161,6 +173,88 @@ func TestHAProxyPassesSlowCalls(t *testing.T) {
 	}
 }
 
+// While an issuer hangs, its logins arrive in bursts, so those of other issuers go through the same queue.
+func TestHAProxyPassesALoginBesideAHungIssuer(t *testing.T) {
+	for section, login := range map[string]string{
+		"lockstep-rest":  "/v1/assume-role-with-web-identity",
+		"lockstep-vault": "/v1/auth/jwt/login",
+	} {
+		t.Run(section, func(t *testing.T) {
+			var waiting atomic.Int32
+			node := http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) {
+				if q.URL.RawQuery == "hung" {
+					waiting.Add(1)
+					<-q.Context().Done()
+				}
+			})
+			p := proxyTo(t, route{page: nodesPage, section: section, queued: true}, node,
+				"server kms2", "server b", "/kms2", "/b", "server kms3", "server c", "/kms3", "/c")
+
+			const logins = 600
+			for range logins {
+				go p.start(t.Context(), request{"POST", login + "?hung", ""})
+			}
+			p.Await("the logins of the hung issuer", func() error {
+				if n := waiting.Load(); n < logins {
+					return fmt.Errorf("%d of %d have left HAProxy's queue", n, logins)
+				}
+				return nil
+			})
+			must(t, p.do(t.Context(), request{"POST", login, ""}, 10*time.Second))
+		})
+	}
+}
+
+// The relay of health checks counts against the global maxconn. The files say how much room to leave it.
+func TestHAProxyAtItsConnectionLimit(t *testing.T) {
+	const global, room = 300, 100
+	advice := fmt.Sprintf("at least %d below the global", room)
+
+	for _, section := range []string{"lockstep-rest", "lockstep-vault"} {
+		start := func(t *testing.T, node *fakeNode, oldNew ...string) (*proxy, io.Reader) {
+			t.Parallel()
+			oldNew = append(oldNew, "\nglobal\n", fmt.Sprintf("\nglobal\nmaxconn %d\n", global))
+			p := proxyTo(t, route{page: nodesPage, section: section}, node, oldNew...)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			t.Cleanup(cancel)
+			running, err := p.start(ctx, request{"GET", "/", ""})
+			must(t, err)
+
+			for range global + 10 {
+				idle, err := net.Dial("tcp", strings.TrimPrefix(p.url, "http://"))
+				must(t, err)
+				t.Cleanup(func() { idle.Close() })
+			}
+			return p, running
+		}
+
+		t.Run(section+"/connected clients go on", func(t *testing.T) {
+			node := &fakeNode{finish: make(chan struct{})}
+			p, running := start(t, node, advice, "", "# maxconn 4000", fmt.Sprint("maxconn ", global-room))
+			want := node.passedChecks.Load() + 3
+			p.Await("health checks", func() error {
+				if n := node.passedChecks.Load(); n < want {
+					return fmt.Errorf("%d have reached the node, want %d", n, want)
+				}
+				return nil
+			})
+
+			close(node.finish)
+			_, err := io.ReadAll(running)
+			must(t, err)
+			must(t, p.do(t.Context(), request{"GET", "/", ""}, 10*time.Second))
+		})
+
+		t.Run(section+"/without room the node is marked down", func(t *testing.T) {
+			_, running := start(t, new(fakeNode))
+			_, err := io.ReadAll(running)
+			if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("the running request ended with %v, want a closed connection", err)
+			}
+		})
+	}
+}
+
 // proxy is a running HAProxy.
 type proxy struct {
 	*cluster.Manual
@@ -171,13 +265,17 @@ type proxy struct {
 
 type request struct{ method, path, awsTarget string }
 
-// proxyTo runs a section of the manual with node as its only server.
-func proxyTo(t *testing.T, r route, node http.Handler) *proxy {
-	server := httptest.NewTLSServer(node)
-	t.Cleanup(server.Close)
+// proxyTo runs a section of the manual, with the replacements in oldNew. The servers kms2 to kms6 are left out, and
+// node stands in for all others.
+func proxyTo(t *testing.T, r route, node http.Handler, oldNew ...string) *proxy {
+	var checked sync.Map // by the server's name
+	server := startTLS(t, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		checked.Store(q.Header.Get("X-Node"), true)
+		node.ServeHTTP(w, q)
+	}))
 	manual := new(cluster.Cluster).Manual(t, r.page)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	names := []string{"/etc/lockstep/ca.pem", manual.Write("ca.pem", string(ca))}
+	names := append(oldNew, "/etc/lockstep/ca.pem", manual.Write("ca.pem", string(ca)))
 	if r.queued {
 		names = append(names, "if !burst", "if FALSE")
 	}
@@ -185,10 +283,10 @@ func proxyTo(t *testing.T, r route, node http.Handler) *proxy {
 	addr := cluster.SpareAddress(t)
 	config := manual.Block(r.section, names...)
 	for pattern, text := range map[string]string{
-		`bind (:|127\.0\.0\.1:8400).*`:       "bind " + addr,
-		`127\.0\.0\.1:8[13]99`:               cluster.SpareAddress(t), // the relay of health checks
-		`server kms[2-6] .*`:                 "",
-		`kms1\.example\.com:\d+( port \d+)?`: server.Listener.Addr().String(),
+		`bind (:|127\.0\.0\.1:8400).*`:        "bind " + addr,
+		`127\.0\.0\.1:8[13]99`:                cluster.SpareAddress(t), // the relay of health checks
+		`server kms[2-6] .*`:                  "",
+		`kms\d\.example\.com:\d+( port \d+)?`: server.Listener.Addr().String(),
 	} {
 		config = regexp.MustCompile(pattern).ReplaceAllString(config, text)
 	}
@@ -201,7 +299,33 @@ func proxyTo(t *testing.T, r route, node http.Handler) *proxy {
 		p.url = "https://" + addr
 	}
 	p.Await("HAProxy", func() error { return p.do(t.Context(), request{"GET", "/v1/sys/health", ""}, time.Second) })
+
+	// The first health check of each node needs a handshake, which must not wait behind those of a burst.
+	for _, relayed := range regexp.MustCompile(`server (\w+) .* track `).FindAllStringSubmatch(config, -1) {
+		p.Await("the first health check", func() error {
+			if _, ok := checked.Load(relayed[1]); !ok {
+				return fmt.Errorf("%s has had none", relayed[1])
+			}
+			return nil
+		})
+	}
 	return p
+}
+
+// startTLS serves with an ECDSA key, as nodes do. With httptest's RSA key, a burst's handshakes starve health checks.
+func startTLS(t *testing.T, node http.Handler) *httptest.Server {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(t, err)
+	names := &x509.Certificate{Subject: pkix.Name{CommonName: "node"}, DNSNames: []string{"kms.example.com"},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: time.Now().Add(time.Hour)}
+	cert, err := x509.CreateCertificate(rand.Reader, names, names, key.Public(), key)
+	must(t, err)
+
+	server := httptest.NewUnstartedServer(node)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}}}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return server
 }
 
 // start sends a request, and returns the body of its response if the status is 200.
