@@ -39,10 +39,38 @@ func (d *Document) Reach(actions []string, base string, value func(name, sub str
 			} else if at := strings.IndexAny(name, "*?"); at >= 0 {
 				name = name[:at] + "*"
 			}
+			if name == "*" && strings.HasSuffix(base, ":secret/") {
+				names = append(names, s.vaultFolders()...)
+				continue
+			}
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// vaultFolders returns the top-level folders of secrets to which a condition on the Vault path confines s, or "*". A
+// secret's name has the same first segment as its paths.
+func (s *statement) vaultFolders() (names []string) {
+	at := slices.IndexFunc(s.conditions, func(c condition) bool {
+		return (c.name == "vault:path" || c.name == "vault:numberedpath") && c.requiresMatch()
+	})
+	if at < 0 {
+		return []string{"*"}
+	}
+
+	c := &s.conditions[at]
+	for _, path := range c.written.values {
+		if c.name == "vault:numberedpath" {
+			path = strings.TrimPrefix(path, "1:")
+		}
+		first, _, hasFolder := strings.Cut(path, "/")
+		if !hasFolder || strings.ContainsAny(first, "*?$") {
+			return []string{"*"}
+		}
+		names = append(names, first+"/*")
+	}
+	return slices.Compact(names)
 }
 
 // lastPart returns the sixth part of a resource pattern, with its variables replaced.
@@ -94,8 +122,12 @@ func (d *Document) Trustees(action string) (all []Trustee) {
 }
 
 func (c condition) selectsCallers() bool {
-	patterns, _ := c.matcher.(textTest)
 	return slices.Contains([]string{"aws:principalarn", "aws:principaltag", "aws:username"}, c.name) &&
-		patterns != nil && !patterns[0].fold && !c.negated && !c.ifExists && c.quantifier != forAll &&
-		!strings.ContainsAny(strings.Join(c.written.values, ""), "*?$")
+		c.requiresMatch() && !strings.ContainsAny(strings.Join(c.written.values, ""), "*?$")
+}
+
+// requiresMatch reports whether c holds only if its key is present and matches one of its values, in the same case.
+func (c condition) requiresMatch() bool {
+	patterns, _ := c.matcher.(textTest)
+	return len(patterns) > 0 && !patterns[0].fold && !c.negated && !c.ifExists && c.quantifier != forAll
 }

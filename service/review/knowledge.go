@@ -7,7 +7,6 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/secrets"
 	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
@@ -23,7 +22,8 @@ func equals(value string) policy.Knowledge {
 }
 
 // know returns what holds for a condition key in every request of an actor. A key that is not named here is unknown.
-func (v *review) know(who *actor, op *kms.Operation, t *target, name, sub string) policy.Knowledge {
+func (v *review) know(who *actor, op *kms.Operation, t *target, name, sub string,
+	knowVault func(key string) policy.Knowledge) policy.Knowledge {
 	if k := who.know(name); k.Known || k.Not != "" {
 		return k
 	}
@@ -60,8 +60,9 @@ func (v *review) know(who *actor, op *kms.Operation, t *target, name, sub string
 		if t.key != nil && op.Crypto {
 			return policy.Knowledge{Prefixes: v.aliases(t.key)}
 		}
-	case "vault:path", "vault:numberedpath":
-		return policy.Knowledge{Prefixes: v.vaultPaths(op, t, name == "vault:numberedpath")}
+	}
+	if slices.Contains(vaultrules.ConditionKeys, name) {
+		return knowVault(name)
 	}
 	return unknown
 }
@@ -103,26 +104,3 @@ func (t *target) knowViaSecret(name, sub string) (k policy.Knowledge, ok bool) {
 	}
 	return equals(t.via.name), true
 }
-
-// vaultPaths returns the prefixes of the Vault API's paths at which an operation can reach a target, or nil for any
-// path. Policies migrated from Vault name resources only by such paths.
-func (v *review) vaultPaths(op *kms.Operation, t *target, numbered bool) (paths []string) {
-	switch {
-	case t.isSecret:
-		paths = vaultrules.SecretPaths(op, t.name)
-	case t.key != nil && t.via == nil && !v.holdsSecrets(t.key):
-		if aliases := v.aliases(t.key); aliases != nil && !slices.ContainsFunc(aliases, isMountAlias) {
-			paths = vaultrules.KeyPaths(op, aliases)
-		}
-		if paths != nil && op == kms.OpEncrypt {
-			v.skip("Vault API writes to secrets of this key whose versions are all destroyed")
-		}
-	}
-	for i := 0; numbered && i < len(paths); i++ {
-		path := policy.NumberSegments(paths[i])
-		paths[i] = path[:strings.LastIndexByte(path, '/')]
-	}
-	return paths
-}
-
-func isMountAlias(alias string) bool { return strings.HasPrefix(alias, secrets.MountAlias("")) }

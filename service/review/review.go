@@ -137,14 +137,14 @@ func (v *review) decide(who *actor, op *kms.Operation, t *target) way {
 	return w
 }
 
-// analyze sends one decision through the gate.
-func (v *review) analyze(who *actor, op *kms.Operation, t *target) way {
+// analyzeWith sends one decision through the gate. knowVault describes the condition keys of the Vault API.
+func (v *review) analyzeWith(who *actor, op *kms.Operation, t *target, knowVault func(string) policy.Knowledge) way {
 	if v.spent > maxWork {
 		v.skip("some policies, which are too complex to check in one request")
 		return way{Outcome: v.undecided(policy.If("the policies allow it (not checked)"))}
 	}
 	a := &policy.Analysis{Stranger: who.stranger, Redact: v.own || t.redact, Grants: v.grants(who, op, t),
-		Know: func(name, sub string) policy.Knowledge { return v.know(who, op, t, name, sub) }}
+		Know: func(name, sub string) policy.Knowledge { return v.know(who, op, t, name, sub, knowVault) }}
 	var f gate.Facts
 	v.query, f = t.query(v.Request, who.Principal, op)
 	v.query.Analysis, v.query.Door = a, v.Call.Door

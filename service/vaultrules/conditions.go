@@ -16,9 +16,12 @@ const (
 	keyKVVersion1   = "vault:kvversion1"
 )
 
+// ConditionKeys lists the condition keys of the Vault API, in lower case.
+var ConditionKeys = []string{keyPath, keyNumberedPath, keyCapability, keyKVVersion1}
+
 // Bind reserves the condition keys of the Vault API.
 func Bind(t *gate.Table) {
-	t.DialectKeys = append(t.DialectKeys, keyPath, keyNumberedPath, keyCapability, keyKVVersion1)
+	t.DialectKeys = append(t.DialectKeys, ConditionKeys...)
 }
 
 // PolicyView is a request as Vault policies see it. All calls that serve the request have its condition keys.
