@@ -69,6 +69,8 @@ type (
 		SecretsAtRisk []string `json:"secrets_at_risk,omitempty"`
 		// KVVersion is the KV version that the Vault API uses for the mount. It is absent for a transit mount.
 		KVVersion int `json:"kv_version,omitempty"`
+		// Warnings is set for a new mount whose secrets can also be reached through the paths of another.
+		Warnings []string `json:"warnings,omitempty"`
 	}
 
 	// ListMountsRequest pages through the mounts.

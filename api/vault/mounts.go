@@ -214,12 +214,19 @@ func (r *request) enableMount(version string, s *kms.UpdateMountRequest) error {
 		}
 	}
 	r.forbid("Lockstep has no plugins", "plugin_name")
-	_, err := call[kms.MountAnswer](r, kms.OpCreateMount, q)
+	m, err := call[kms.MountAnswer](r, kms.OpCreateMount, q)
 	if kms.CodeOf(err) == kms.CodeAlreadyExists {
 		_, where, _ := strings.Cut(kms.AsError(err).Message, phrase.PathInUse)
 		return kms.Errorf(kms.CodeAlreadyExists, "%s%s", phrase.PathInUse, strings.TrimSuffix(where, "."))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+
+	for _, warning := range m.Warnings { // noContent would also report the fields that Vault's own tools send.
+		r.w.Header().Add(headerWarning, kms.PrintableTo(warning, maxWarningHeader))
+	}
+	return nil
 }
 
 func (r *request) tuneMount(version string, s *kms.UpdateMountRequest) error {

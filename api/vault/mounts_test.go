@@ -328,3 +328,16 @@ func TestALaggingNodeMakesKeysOnlyInEnabledMounts(t *testing.T) {
 	_, err = lagging.Do(c.cluster.Root, kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/transit:pay:a"})
 	servicetest.Want(t, "enabled again", err, "")
 }
+
+func TestEnablingANestedKVMountWarnsOfTheOuterPath(t *testing.T) {
+	l := newLogins(t)
+	for _, c := range []struct{ path, kind, want string }{
+		{"prod/mysql", "kv-v2", "prod/data/mysql/NAME"}, {"prod/a/b", "kv-v1", "prod/data/a/b/NAME"},
+		{"prod/transit", "transit", ""}, {"jobs", "kv-v2", ""},
+	} {
+		got := l.send("PUT", "sys/mounts/"+c.path, `{"type":"`+c.kind+`"}`).is(204).Header().Get(headerWarning)
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: got the warning %q, want %q", c.path, got, c.want)
+		}
+	}
+}

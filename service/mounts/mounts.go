@@ -68,11 +68,26 @@ func answer(_ *gate.Request, m *kms.Mount) *kms.MountAnswer {
 // is valid without the count if there is an error.
 func answerWithRisk(r *gate.Request, m *kms.Mount) (a *kms.MountAnswer, err error) {
 	a = answer(r, m)
+	if r.Op == kms.OpCreateMount {
+		a.Warnings = nestingWarnings(m)
+	}
+
 	q := r.Call.Request
 	if gate.FieldOf[*int](q, "MaxVersions") != nil || gate.FieldOf[*bool](q, "DropOldest") != nil {
 		a.VersionsAtRisk, a.SecretsAtRisk, err = secrets.VersionsAtRisk(r, m)
 	}
 	return a, err
+}
+
+// nestingWarnings warns of a KV mount inside another. Every first segment is a mount, whether or not it is in use.
+func nestingWarnings(m *kms.Mount) []string {
+	outer, inner, isNested := strings.Cut(m.Path, "/")
+	if !isNested || m.Type != kms.MountKV {
+		return nil
+	}
+	return []string{fmt.Sprintf("The secrets of this mount are also at %s/data/%s/NAME, so a policy for %[1]s/data/* "+
+		"can reach them. If you translated a Vault policy for %[1]s/, translate it again with 'lockstep policy "+
+		"version create --set-default', which leaves this mount out.", outer, inner)}
 }
 
 // RiskWarning returns a warning if the next writes under the updated settings destroy versions, and otherwise "".

@@ -72,6 +72,9 @@ func (a commands) printMount(w io.Writer, m *kms.MountAnswer) {
 			"versions. To let writes destroy all but the last 10 values, run 'lockstep mount tune " +
 			text.ShellWord(m.Path) + " --max-versions 10 --drop-oldest'.")
 	}
+	for _, warning := range m.Warnings {
+		a.Remark("Warning: " + warning)
+	}
 	if m.VersionsAtRisk > 0 {
 		fmt.Fprintf(w, "\nVersions at risk: %d. Each is destroyed by the next write to its secret.\n", m.VersionsAtRisk)
 		for _, arn := range m.SecretsAtRisk {
