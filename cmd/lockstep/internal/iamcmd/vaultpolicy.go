@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/client"
@@ -56,6 +57,14 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 	for _, remark := range t.Remarks {
 		a.Remark("Warning: " + remark)
 	}
+	if len(t.KeyWildcards) > 0 {
+		a.warnOfKeyWildcards(ctx, t)
+	}
+	if slices.ContainsFunc(t.Mounts, func(m vaultdraft.Mount) bool { return m.Engine != vaultdraft.Transit }) {
+		a.Remark("Secrets that are encrypted with a key of your own also need 'lockstep key allow KEY --to decrypt' " +
+			"for their readers, and '--to encrypt' for their writers.")
+	}
+
 	overlap := "Attached policies add up. Unlike in Vault, a denial or a more specific path in one does not limit " +
 		"another, so put overlapping rules in one file."
 	if len(t.Denials) > 0 {
@@ -63,6 +72,45 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 	}
 	a.Remark(overlap)
 	return kms.PolicyDocument(t.Document), nil
+}
+
+// warnOfKeyWildcards warns that transit/ has all keys with an alias, whereas in Vault it has only its own.
+func (a commands) warnOfKeyWildcards(ctx context.Context, t *vaultdraft.Translation) {
+	const shown = 3
+	reach := "can reach keys of other applications"
+	if names := a.keysReached(ctx, t, shown+1); len(names) > shown {
+		reach = "reaches " + strings.Join(names[:shown], ", ") + " and more"
+	} else if len(names) > 0 {
+		reach = "reaches " + strings.Join(names, ", ")
+	}
+
+	a.Remark(fmt.Sprintf("Warning: transit/ contains every aliased key of the account, whichever API created it. The "+
+		"wildcard in %s %s. To confine the policy, run 'lockstep mount enable PATH --type transit', and use that "+
+		"mount in the policy and the application.", strings.Join(t.KeyWildcards, " or "), reach))
+}
+
+// keysReached names up to limit keys that the wildcards of a policy reach. They are only examples, so an error such as
+// a missing permission just ends the search.
+func (a commands) keysReached(ctx context.Context, t *vaultdraft.Translation, limit int) (names []string) {
+	c, err := a.Connect()
+	if err != nil {
+		return nil
+	}
+
+	r := &kms.ListAliasesRequest{Limit: 100}
+	next := func(page *kms.ListAliasesAnswer) string { return page.NextMarker }
+	for page, err := range cli.Pages(ctx, c, (*client.Client).ListAliases, r, &r.Marker, next) {
+		if err != nil || len(names) == limit {
+			break
+		}
+		for _, alias := range page.Aliases {
+			if len(names) < limit && t.WildcardReaches(alias.AliasName) {
+				_, name := kms.SplitMountedAlias(alias.AliasName)
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 // describeMounts returns a draft for the caller's account and region, with its enabled and transit mounts.

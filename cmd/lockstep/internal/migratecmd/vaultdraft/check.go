@@ -27,6 +27,9 @@ func (a area) probes(rules []rule) (all []probe) {
 			}
 		}
 	}
+	for _, m := range a.nested {
+		shapes = append(shapes, m.outerPaths)
+	}
 	for i, p := range shapes {
 		for _, q := range shapes[:i] {
 			if len(shapes) < maxShapes && p.overlaps(q) && !p.includes(q) && !q.includes(p) {
@@ -95,12 +98,16 @@ func (d *drafter) check(rules []rule, documents []*Document, found *differences)
 	for _, a := range d.areas {
 		for _, q := range a.probes(rules) {
 			r := decidingRule(rules, q.path)
+			nested := a.nestedAt(exactly(q.path))
 			switch there, here := r.allows(q.capability), d.allowsHere(parsed, a, q); {
-			case here && (!there || r.limits != nil):
+			case here && (!there || r.limits != nil || len(nested) > 0):
 				found.add("*", "is refused in Lockstep, since the draft would also allow "+q.capability+" on "+q.path,
 					allCapabilities...)
 				return false
 			case here == there, r.limits != nil: // Limits have a remark of their own.
+			case len(nested) > 0:
+				found.add(r.written(), "leaves out the nested mount "+nested[0].path+"/, which needs rules for its "+
+					"own paths", q.capability)
 			case !found.isCopy(a, a.keyIn(q.path)):
 				found.add(r.written(), whyNarrower(rules, q), q.capability)
 			}

@@ -35,6 +35,11 @@ type Translation struct {
 	Mounts   []Mount  // those in which it grants something
 	Denials  []string // the paths that the file denies
 	Remarks  []string // where it differs from the file
+
+	// KeyWildcards has the paths that allow keys of the mount transit/ without naming them. Every alias is such a key.
+	KeyWildcards []string
+	transit      area
+	rules        []rule
 }
 
 // TranslateFile translates a policy for d.Mounts, and for the implicit KV mounts that it names. The error completes a
@@ -52,7 +57,7 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	if rules = combine(rules); len(rules) > maxRules {
 		return nil, errTooLong
 	}
-	result := &Translation{}
+	result := &Translation{rules: rules}
 	for _, r := range rules {
 		if strings.Contains(r.path, "{{") {
 			return nil, fmt.Errorf("has a template in the path %q: replace it with a name, or write an IAM policy "+
@@ -66,6 +71,12 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 
 	t, found := drafter{d, d.areas(), nil}, newDifferences()
 	documents := pack(t.statements(rules))
+	if len(documents) > 1 { // Leaving out many nested mounts takes room. The rules for those mounts may still fit.
+		isOuter := func(m Mount) bool { return m.IsImplicit && d.nestedIn(m) != nil }
+		d.Mounts = slices.DeleteFunc(slices.Clone(d.Mounts), isOuter)
+		t.areas = d.areas()
+		documents = pack(t.statements(rules))
+	}
 	if len(documents) > 1 {
 		return nil, errTooLong
 	}
@@ -74,6 +85,9 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	}
 	usable := t.check(rules, documents, found)
 	result.Remarks = found.remarks()
+	if slices.ContainsFunc(rules, grantsSecretIDs) { // A refusal shows only the first remarks.
+		result.Remarks = slices.Insert(result.Remarks, 0, secretIDRemark)
+	}
 	if !usable || documents == nil {
 		return nil, errors.New(strings.Join(append([]string{"grants nothing on keys or secrets. Skip it if it " +
 			"only lets a token manage itself, which needs no policy. A denial needs the rule that it limits in the " +
@@ -84,10 +98,53 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 		if len((&drafter{d, []area{a}, nil}).statements(rules)) > 0 {
 			result.Mounts = append(result.Mounts, a.Mount)
 		}
+		if a.Path == kms.TransitMount {
+			result.transit = a
+			result.KeyWildcards = a.keyWildcards(rules)
+		}
 	}
 	lines, _ := json.MarshalIndent(documents[0], "", "  ") // A Document has only strings.
 	result.Document = string(lines)
 	return result, nil
+}
+
+// WildcardReaches reports whether one of the KeyWildcards allows a request to the key with an alias.
+func (t *Translation) WildcardReaches(alias string) bool {
+	mount, name := kms.SplitMountedAlias(alias)
+	if mount != kms.TransitMount || kms.ValidateAliasName(alias) != nil {
+		return false
+	}
+
+	isByWildcard := func(path string) bool { return slices.Contains(t.KeyWildcards, decidingRule(t.rules, path).path) }
+	return slices.ContainsFunc(t.transit.keyRoutes(), func(r route) bool {
+		return slices.ContainsFunc(t.transit.requestsTo(name, r, t.rules), isByWildcard)
+	})
+}
+
+// keyWildcards returns the paths of the rules that allow something with a wildcard in the name of a key.
+func (a area) keyWildcards(rules []rule) (paths []string) {
+	routes := a.keyRoutes()
+	for _, each := range rules {
+		allowsManyKeys := func(r route) bool {
+			return each.allows(r.capability) && each.pattern.overlaps(r.pattern) &&
+				each.pattern.and(r.pattern).segments[a.keyPosition(r)].isPrefix
+		}
+		if each.limits == nil && slices.ContainsFunc(routes, allowsManyKeys) {
+			paths = append(paths, each.path)
+		}
+	}
+	return paths
+}
+
+const secretIDRemark = "Rules for AppRole secret IDs are not translated. Write an IAM policy that allows " +
+	"iam:CreateSecretID on the role, and as needed iam:GetRole (its role ID), iam:ImportSecretID, iam:ListSecretIDs " +
+	"and iam:DeleteSecretID."
+
+// grantsSecretIDs reports whether a rule is for secret IDs. A file does not say which auth mounts are AppRole.
+func grantsSecretIDs(r rule) bool {
+	isForSecretIDs := strings.Contains(r.path, "secret-id") ||
+		r.pattern.overlaps(parsePattern("auth/approle/role/+/secret-id"))
+	return strings.HasPrefix(r.path, "auth/") && isForSecretIDs && slices.ContainsFunc(allCapabilities, r.allows)
 }
 
 var errTooLong = errors.New("needs more than one managed policy: use wildcards, or split it by mount, so that each " +
@@ -142,12 +199,11 @@ var mountName = regexp.MustCompile(`^\w[\w.@=-]*$`)
 var otherEngines = regexp.MustCompile(`^(pki|database|db|ssh|aws|azure|gcp|gcpkms|alicloud|consul|nomad|rabbitmq|` +
 	`totp|ldap|openldap|ad|kubernetes|kmip|keymgmt|transform|transit|terraform|mongodbatlas)([-_\d].*)?$`)
 
-// addImplicitMount adds the KV mount that a rule names literally, unless another mount is in the way. A mount
-// team/ would reach the secrets of team/kv/ by other paths, and so avoid their rules.
+// addImplicitMount adds the KV mount that a rule names literally, unless the rule is for a known mount.
 func (d *Draft) addImplicitMount(r rule) {
 	first := r.pattern.segments[0]
-	isBelow := func(m Mount) bool { return strings.HasPrefix(m.Path+"/", first.text+"/") }
-	if first.isPrefix || kms.IsReservedMount(first.text) || slices.ContainsFunc(d.Mounts, isBelow) {
+	hasRule := func(m Mount) bool { return strings.HasPrefix(r.path+"/", m.Path+"/") }
+	if first.isPrefix || kms.IsReservedMount(first.text) || slices.ContainsFunc(d.Mounts, hasRule) {
 		return
 	}
 	rest := strings.TrimPrefix(r.path, first.text)

@@ -49,7 +49,11 @@ func TestTranslateFile(t *testing.T) {
 		{"old/a read; cubbyhole/* read", "old", "", "", "read on cubbyhole/* is left out"},
 		{"old/a read; secret/shop/* read", "old", "", "read:secret/data/shop/a", "secret/ as KV version 2"},
 		{"secret/* read; secret/admin/* deny", "secret", "", "", "deny on secret/admin/* has NO EFFECT"},
-		{"team/* read; team/kv/data/a deny", "team/kv", "", "read:team/data/kv/a", "applies only to"},
+		{"team/* read; team/kv/data/a deny", "team/kv team", "read:team/data/a read:team/kv/data/b",
+			"read:team/data/kv/a read:team/subkeys/kv/a read:team/kv/data/a", "leaves out the nested mount team/kv/"},
+		{"team/+/* list,update", "team/kv team", "list:team/metadata/ update:team/data/kv update:team/data/kv2/a",
+			"list:team/metadata/kv/ update:team/destroy/kv/a", "leaves out the nested mount team/kv/"},
+		{"team/data/app/* read", "team", "read:team/data/app/a", "read:team/data/kv/a", ""},
 		{"old/a read; transit/* deny", "old", "", "", "update on transit/* is ALLOWED"},
 		{"old/a read; sys/leases/* deny", "old", "", "", "update on sys/leases/* is ALLOWED"},
 		{`old/a read; auth/token/create update required_parameters=["ttl"]`, "old", "", "", "create is ALLOWED"},
@@ -91,6 +95,18 @@ func TestTranslateFile(t *testing.T) {
 	}
 }
 
+func TestFileOmitsAnOuterMountWhoseExceptionsDoNotFit(t *testing.T) {
+	d := newFileDraft()
+	for i := range 200 {
+		d.Mounts = append(d.Mounts, Mount{Path: fmt.Sprint("team/kv", i), Engine: KV})
+	}
+
+	got, err := d.TranslateFile(fileOf("team/* read"))
+	if err != nil || len(got.Mounts) != 201 || !strings.Contains(strings.Join(got.Remarks, ""), "applies only to") {
+		t.Errorf("got %+v, %v, want a translation for the 201 nested mounts", got, err)
+	}
+}
+
 func TestFileFormsAgree(t *testing.T) {
 	want, err := newFileDraft().TranslateFile(fileOf("old/* read; old/a deny"))
 	if err != nil {
@@ -121,6 +137,7 @@ func TestFileIsRefused(t *testing.T) {
 		broad + fileOf("old/{{identity.entity.name}} deny"):   "has a template",
 		fileOf(repeated(91, "secret/data/%s%d read")):         "more than one managed policy",
 		fileOf("old/a deny; auth/token/renew-self update"):    "grants nothing",
+		fileOf("team/data/kv/* read"):                         "leaves out the nested mount",
 		fileOf("pki/* read,update; database/creds/shop read"): "pki/* is left out",
 		strings.Repeat(`path "a" {`, maxPolicyBrackets+1):     "too large",
 	} {

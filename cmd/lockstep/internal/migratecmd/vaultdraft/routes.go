@@ -105,6 +105,30 @@ type area struct {
 	region                 string
 	whole                  pattern
 	guarded, open, missing routes
+	nested                 []nestedMount
+}
+
+// nestedMount is a KV mount inside another. The outer mount serves its secrets too, by paths that avoid its rules.
+type nestedMount struct {
+	path       string
+	outerPaths pattern
+}
+
+func (d *Draft) nestedIn(outer Mount) (all []nestedMount) {
+	for _, m := range d.Mounts {
+		inner, isInside := strings.CutPrefix(m.Path, outer.Path+"/")
+		if isInside && outer.Engine == KV && m.Engine != Transit {
+			anything := []segment{{"", true}}
+			segments := slices.Concat(exactly(outer.Path).segments, anything, exactly(inner).segments, anything)
+			all = append(all, nestedMount{m.Path, pattern{segments, true}})
+		}
+	}
+	return all
+}
+
+// nestedAt returns the mounts inside a that some of the paths lead to.
+func (a area) nestedAt(paths pattern) []nestedMount {
+	return slices.DeleteFunc(slices.Clone(a.nested), func(m nestedMount) bool { return !m.outerPaths.overlaps(paths) })
 }
 
 func (d *Draft) areas() (all []area) {
@@ -113,7 +137,7 @@ func (d *Draft) areas() (all []area) {
 	for _, m := range mounts {
 		e, at := engines[m.Engine], exactly(m.Path).segments
 		a := area{m, d.Region, pattern{append(at, segment{"", true}), true},
-			e.guarded.below(at), e.open.below(at), e.missing.below(at)}
+			e.guarded.below(at), e.open.below(at), e.missing.below(at), d.nestedIn(m)}
 		if m.NoUpsert {
 			a.guarded = slices.DeleteFunc(a.guarded, func(r route) bool { return r.capability == "create" })
 		}

@@ -85,6 +85,9 @@ func (d *drafter) statements(rules []rule) (list []Statement) {
 					continue
 				}
 				except := exceptions(all, i, capability, c.paths.and(a.whole))
+				for _, m := range a.nestedAt(c.paths) {
+					except = append(except, m.outerPaths)
+				}
 				list = append(list, a.allow(capability, c.ownPaths().and(a.whole), except)...)
 			}
 		}
