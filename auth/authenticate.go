@@ -99,9 +99,23 @@ func isPresigned(raw string) bool {
 // unauthenticated returns the error for any failed authentication. The message is always the same, and the details are
 // in its cause, a *Failure.
 func unauthenticated(kind FailureKind, identity, message, reason string) error {
+	return errUnauthenticated(&Failure{Kind: kind, Message: message, Identity: identity, Reason: reason})
+}
+
+func errUnauthenticated(f *Failure) error {
 	return kms.Errorf(kms.CodeUnauthenticated, "The request is not authenticated: the access key is missing, unknown "+
-		"or disabled, or the secret or signature is wrong.").
-		WithCause(&Failure{Kind: kind, Message: message, Identity: identity, Reason: reason})
+		"or disabled, or the secret or signature is wrong.").WithCause(f)
+}
+
+// RejectedSession returns the error for a session token that is not valid. The reason appears only in the node's log.
+func RejectedSession(identity, reason string) error {
+	return errUnauthenticated(&Failure{Kind: FailureInvalidToken, Message: invalidTokenMessage, Identity: identity,
+		Reason: reason, Session: true})
+}
+
+func expiredSession(s *Session, reason string) error {
+	return errUnauthenticated(&Failure{Kind: FailureExpired, Identity: s.AccessKeyID, Reason: reason, Session: true,
+		Message: "The security token included in the request is expired"})
 }
 
 func errMissingCredentials(reason string) error {
@@ -183,11 +197,10 @@ func openSession(dir Directory, token string, now Clock) (*Session, error) {
 		s, ok = dir.Session(token)
 	}
 	if !ok {
-		return nil, unauthenticated(FailureInvalidToken, "", invalidTokenMessage,
-			"The session token was not issued by this cluster.")
+		return nil, RejectedSession("", "The session token was not issued by this cluster.")
 	}
 	if s.expired(now()) {
-		return nil, unauthenticated(FailureExpired, s.AccessKeyID, "The security token included in the request is expired", "The session has expired.")
+		return nil, expiredSession(s, "The session has expired.")
 	}
 	return s, nil
 }
@@ -195,7 +208,7 @@ func openSession(dir Directory, token string, now Clock) (*Session, error) {
 func sessionPrincipal(dir Directory, s *Session) (*Principal, error) {
 	p, ok := dir.Assumed(s)
 	if !ok {
-		return nil, unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidTokenMessage,
+		return nil, RejectedSession(s.AccessKeyID,
 			"The session was revoked or suspended, or its role, access key or account is deleted or disabled.")
 	}
 	return p, nil
@@ -245,8 +258,7 @@ func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Signature) (*Principal, error) {
 	of, err := openSession(dir, s.SecurityToken, v.now)
 	if err == nil && of.AccessKeyID != s.AccessKeyID {
-		err = unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidTokenMessage,
-			"The session token belongs to another access key.")
+		err = RejectedSession(s.AccessKeyID, "The session token belongs to another access key.")
 	}
 	if err != nil {
 		_ = s.Verify(in, nil, dir.SigningKeys()) // Take as long as a wrong signature would.

@@ -179,6 +179,5 @@ func (s *Session) CheckIssued(now int64) error {
 	if s.Certificate || s.Issued <= now+IssuedAhead {
 		return nil
 	}
-	return unauthenticated(FailureExpired, s.AccessKeyID, "The security token included in the request is expired",
-		"The session was issued while the cluster's clocks were ahead.")
+	return expiredSession(s, "The session was issued while the cluster's clocks were ahead.")
 }

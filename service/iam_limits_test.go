@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -45,6 +46,51 @@ func TestBackoffOfWrongProofs(t *testing.T) {
 		}
 		if d := took(wrong, kms.OpListKeys, list, kms.CodeUnauthenticated); d != 0 {
 			t.Errorf("the failures are not forgotten after a success: %s", d)
+		}
+	})
+}
+
+func TestBackoffSparesSessionTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := servicetest.NewClock()
+		clock.Millis.Store(servicetest.Epoch)
+		w := newWorld(t, servicetest.Options{Now: clock.Now,
+			Backoff: limit.NewBackoff(limit.BackoffConfig{Free: -1, First: time.Second, WaitingPerSource: 1})})
+		trust := servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))
+		carl := w.NewCarl(t)
+		assume := func(role string, seconds int) kms.SessionAnswer {
+			return *w.Assume(t, carl, &kms.AssumeRoleRequest{RoleARN: w.NewRole(t, role, trust, servicetest.AllowAll),
+				DurationSeconds: &seconds})
+		}
+
+		revoked, expired, foreign := assume("revoked", 3600), assume("expired", 900), assume("foreign", 3600)
+		foreign.SessionToken = foreign.SessionToken[4:] // It no longer decrypts, as after a restore.
+		clock.Advance(20 * time.Minute)
+		w.Advance(20 * time.Minute)
+		w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "revoked"})
+
+		for name, s := range map[string]kms.SessionAnswer{"revoked": revoked, "expired": expired, "foreign": foreign} {
+			signed := servicetest.SignedBy(t, clock.Now(), s.AccessKeyID, string(s.SecretAccessKey),
+				string(s.SessionToken))
+			for _, proof := range []func(*gate.Call){servicetest.Bearer(s.SessionToken), signed} {
+				start := time.Now()
+				errs := crowd(3, func() error {
+					_, err := servicetest.DoWithProof(w.Node, proof, kms.OpListKeys, &kms.ListRequest{})
+					return err
+				})
+				for range cap(errs) {
+					servicetest.Want(t, name, <-errs, kms.CodeUnauthenticated)
+				}
+				if d := time.Since(start); d != 0 {
+					t.Errorf("the %s session was refused after %s, want no delay", name, d)
+				}
+
+				// The audit log limits the refusals of callers whose type is unknown.
+				all := w.Records()
+				if who := all[len(all)-1]["userIdentity"].(map[string]any); who["type"] != "Unknown" {
+					t.Errorf("the %s session is audited as %v, want an unknown caller", name, who)
+				}
+			}
 		}
 	})
 }

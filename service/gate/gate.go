@@ -142,7 +142,8 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 }
 
 // backOff delays the response to a failed authentication. The delay grows with each failure from the same source and
-// identity. A correct credential is never delayed, so an attacker cannot lock out another caller.
+// identity. A correct credential is never delayed, so an attacker cannot lock out another caller. Neither is a session
+// token, which cannot be guessed.
 func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
 	c := r.Call
 	if kms.CodeOf(err) != kms.CodeUnauthenticated {
@@ -151,6 +152,10 @@ func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
 		}
 		return err
 	}
+	if f, ok := errors.AsType[*auth.Failure](err); ok && f.Session { // The holder must learn to log in again.
+		return err
+	}
+
 	wait := s.Backoff.Failed(c.Source, auth.ClaimedIdentity(err))
 	ctx, cancel := untilCanceled(ctx)
 	defer cancel()

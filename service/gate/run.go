@@ -239,7 +239,7 @@ func (r *Request) authenticate() error {
 	}
 	if s := p.Session; s != nil {
 		if s.Counted && (d == nil || !d.CountedUse()) && !r.handler.countsUse {
-			return auth.Rejected(s.AccessKeyID,
+			return auth.RejectedSession(s.AccessKeyID,
 				"This API does not accept limited-use tokens, because it does not count token uses.")
 		}
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {

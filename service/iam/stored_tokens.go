@@ -167,7 +167,7 @@ func useOwnSession(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 		return nil, err
 	}
 	if t.UsesLeft == 0 {
-		return nil, auth.Rejected(r.Principal.AccessKeyID, "The token has no uses left.")
+		return nil, auth.RejectedSession(r.Principal.AccessKeyID, "The token has no uses left.")
 	}
 	if t.UsesLeft--; t.UsesLeft == 0 {
 		t.Expires = min(t.Expires, r.LogNow()+lastUseTime)
