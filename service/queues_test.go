@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -61,6 +63,34 @@ func TestKeyPairIsWithheldAfterARevocation(t *testing.T) {
 	}
 }
 
+func TestQueuedCreateKeyGeneratesNothingAfterARevocation(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, servicetest.Options{})
+		carl := w.NewCarl(t)
+		holder, err := w.Service.Background(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer holder.Release()
+		if err := holder.AwaitKeygen(kms.RSA2048); err != nil {
+			t.Fatal(err)
+		}
+
+		queued := crowd(1, func() error {
+			_, err := w.Do(carl, kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.SignVerify})
+			return err
+		})
+		<-time.After(time.Second)
+		w.PutPolicy(t, "user/", "carl", servicetest.Permit("kms:ListKeys", "*"))
+
+		// A change is proposed only once its key has been generated.
+		w.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) { t.Errorf("%s was proposed", txn.Event) }})
+		holder.EndTurn()
+		servicetest.Want(t, "the queued request", <-queued, kms.CodeAccessDenied)
+	})
+}
+
 // Batches alternate between a core and the key store. Writes meanwhile must neither fail them nor leak a turn.
 func TestBatchesOutlastWritesInAQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -92,8 +122,8 @@ func TestBatchesOutlastWritesInAQueue(t *testing.T) {
 // noRoom is a door whose waiting room is full.
 type noRoom struct{}
 
-func (noRoom) Reserve(int) error                { return nil }
-func (noRoom) MoveToWaitingRoom(...string) bool { return false }
+func (noRoom) Reserve(int) error                 { return nil }
+func (noRoom) MoveToWaitingRoom(...string) error { return kms.Busy("No room.") }
 
 // The test fills a key store's turns, because it can hold those for as long as it likes. Other queues work alike.
 func TestARequestInAQueue(t *testing.T) {

@@ -38,18 +38,18 @@ type place struct {
 	holding
 }
 
-// MoveToWaitingRoom exchanges the request's slot for a place in the waiting room, and reports whether it may go on
+// MoveToWaitingRoom exchanges the request's slot for a place in the waiting room, or returns why it may not go on
 // waiting. Another goroutine may call it while the request's own is blocked.
-func (a *Admission) MoveToWaitingRoom(shares ...string) bool {
+func (a *Admission) MoveToWaitingRoom(shares ...string) error {
 	w, m := &a.door.waiting, a.door.memory
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	if a.limiter == nil {
-		return true
+		return nil
 	}
-	if a.limiter != a.door.Serving { // It needs its slot afterwards, as with wait=all, so it leaves half to others.
-		return 2*(a.limiter.InUse()-1) < a.limiter.Limit()
+	if a.limiter != a.door.Serving { // It needs its slot afterwards, as with wait=all.
+		return a.keepSlot(errBusy())
 	}
 
 	var held holding
@@ -57,10 +57,13 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) bool {
 		held = held.plus(w.byShare[share])
 	}
 	if held.places/2 >= int64(w.places)-w.total.places {
-		return false
+		return errBusy()
 	}
 	if m.spare != nil && held.bytes/2 >= max(m.spare()-m.reserved.Load(), minWaitingMemory-w.total.unreserved) {
-		return false
+		if a.size() > maxUsualRequest && a.memory.lane == nil { // It has reserved far more than it uses while it waits.
+			return a.keepSlot(errShortOfMemory)
+		}
+		return errShortOfMemory
 	}
 
 	p := &place{room: w, shares: shares, holding: holding{places: 1, bytes: a.memory.bytes}}
@@ -75,7 +78,15 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) bool {
 	release(&a.slot)
 	release(&a.largeBodySlot)
 	a.slot, a.limiter = p, nil
-	return true
+	return nil
+}
+
+// keepSlot lets the request wait in its slot if that leaves half of the slots to others, and otherwise returns refusal.
+func (a *Admission) keepSlot(refusal error) error {
+	if 2*(a.limiter.InUse()-1) >= a.limiter.Limit() {
+		return refusal
+	}
+	return nil
 }
 
 // add changes what the shares hold. The caller holds mu.

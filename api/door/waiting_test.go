@@ -17,7 +17,7 @@ func waitAll(t *testing.T, d *Door, shares ...string) (all []*Admission) {
 		if err != nil {
 			t.Fatalf("beside %d waiting requests: %v", len(all), err)
 		}
-		if !in.MoveToWaitingRoom(shares...) {
+		if in.MoveToWaitingRoom(shares...) != nil {
 			in.Release()
 			return all
 		}
@@ -55,7 +55,7 @@ func TestNoShareFillsTheWaitingRoom(t *testing.T) {
 		}
 
 		for _, in := range all {
-			if !in.MoveToWaitingRoom("again") {
+			if in.MoveToWaitingRoom("again") != nil {
 				t.Fatalf("%s: a request that has a place may not wait again", name)
 			}
 			in.Release()
@@ -73,13 +73,43 @@ func TestLargeBodiesWaitWithinBounds(t *testing.T) {
 		if err != nil {
 			t.Fatalf("beside %d waiting requests: %v", waiting, err)
 		}
-		if !in.MoveToWaitingRoom("account", "account/caller") {
+		if in.MoveToWaitingRoom("account", "account/caller") != nil {
 			break
 		}
 	}
 
 	if waiting != 63 {
 		t.Errorf("%d requests of 1 MiB wait, want 63", waiting)
+	}
+}
+
+func TestBatchesBeyondTheirShareOfMemoryKeepTheirSlots(t *testing.T) {
+	for name, row := range map[string]struct {
+		slots, size, want int
+		spare             int64
+	}{
+		"all fit":                    {slots: 1024, size: 60 << 10, spare: 700 << 20, want: 250},
+		"half of the slots are full": {slots: 100, size: 16 << 10, spare: 100 << 20, want: 139},
+		"the large lane stays free":  {slots: 1024, size: 60 << 10, spare: 100 << 20, want: 51},
+	} {
+		d := New(Config{Concurrency: row.slots, SpareMemory: func() int64 { return row.spare }})
+		waiting := 0
+		for ; waiting < 250; waiting++ {
+			in, err := admit(d, httptest.NewRequest("POST", "/", bytes.NewReader(make([]byte, row.size))))
+			if err != nil {
+				t.Fatalf("%s: beside %d waiting requests: %v", name, waiting, err)
+			}
+			if err := in.MoveToWaitingRoom("account", "account/job"); err != nil {
+				if err != errShortOfMemory {
+					t.Errorf("%s: got %v, want a refusal that names memory", name, err)
+				}
+				break
+			}
+		}
+
+		if waiting != row.want {
+			t.Errorf("%s: %d batches wait, want %d", name, waiting, row.want)
+		}
 	}
 }
 
@@ -90,7 +120,7 @@ func TestWaitingLeavesHalfOfOtherSlotsFree(t *testing.T) {
 		if err := in.MoveTo(own); err != nil {
 			t.Fatal(err)
 		}
-		if got := in.MoveToWaitingRoom("account"); got != (n <= 4) {
+		if got := in.MoveToWaitingRoom("account") == nil; got != (n <= 4) {
 			t.Errorf("request %d may wait: %t", n, got)
 		}
 	}
@@ -108,7 +138,7 @@ func TestEveryLimiterQueues(t *testing.T) {
 		if err := in.MoveTo(own); err != nil {
 			t.Fatal(err)
 		}
-		if !in.MoveToWaitingRoom("account") || own.InUse() != 1 {
+		if in.MoveToWaitingRoom("account") != nil || own.InUse() != 1 {
 			t.Error("waiting let the request escape its limiter")
 		}
 	})

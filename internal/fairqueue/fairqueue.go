@@ -11,9 +11,13 @@ import (
 // Unlimited is a limit that is never reached.
 const Unlimited = math.MaxInt
 
+// overtakesPerLoss is how many jobs may overtake older ones after a turn was wasted. Under lasting overload, starting
+// jobs in order thus wastes only one turn in 16.
+const overtakesPerLoss = 15
+
 // Set is a set of named queues, such as one for each account. The queues take turns, and so do the callers within a
-// queue. More callers therefore gain a queue nothing. The jobs of one caller start in the order of their arrival.
-// A Set is safe for concurrent use.
+// queue. More callers therefore gain a queue nothing. The jobs of one caller start in the order of their arrival,
+// except after Turn.Abandon. A Set is safe for concurrent use.
 type Set struct {
 	perQueue int
 
@@ -26,6 +30,10 @@ type Set struct {
 type node struct {
 	address
 	limit, running, waiting int
+
+	served    bool // it has had a turn
+	overtakes int  // how many of its next turns go to the newest member that has had none
+	overtook  bool // only for a job; it was chosen in that way
 
 	members list.List     // in the order of their next turns
 	place   *list.Element // in parent.members
@@ -44,11 +52,12 @@ func New(total, perQueue int) *Set {
 
 // Turn is the place of one job in a Set.
 type Turn struct {
-	set *Set
-	job node
+	set    *Set
+	job    node
+	queued bool // it did not start at once
 }
 
-// Join adds a job, which ends with Turn.Leave. It returns nil if the caller has most jobs in the queue already.
+// Join adds a job. It returns nil if the caller has most jobs in the queue already.
 func (s *Set) Join(queue, caller string, most int) *Turn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,6 +74,7 @@ func (s *Set) Join(queue, caller string, most int) *Turn {
 	}
 
 	s.startNext()
+	t.queued = !t.job.served
 	return t
 }
 
@@ -98,7 +108,12 @@ func (s *Set) startNext() {
 	for n := job; n != nil; n = n.parent {
 		n.waiting--
 		n.running++
+		n.served = true
 		n.goLast()
+		if n.overtakes > 0 {
+			n.overtakes--
+			job.overtook = true
+		}
 	}
 
 	close(job.started)
@@ -111,6 +126,12 @@ func (n *node) next() *node {
 	}
 	if n.started != nil {
 		return n
+	}
+
+	for e := n.members.Back(); e != nil && n.overtakes > 0; e = e.Prev() {
+		if newest := e.Value.(*node); !newest.served {
+			return newest.next()
+		}
 	}
 
 	for e := n.members.Front(); e != nil; e = e.Next() {
@@ -128,6 +149,9 @@ func (n *node) goLast() {
 	}
 }
 
+// Queued reports whether the job had to wait.
+func (t *Turn) Queued() bool { return t.queued }
+
 // Started reports whether the job may run.
 func (t *Turn) Started() bool {
 	select {
@@ -138,21 +162,38 @@ func (t *Turn) Started() bool {
 	}
 }
 
-// Wait blocks until the job may run or ctx ends.
-func (t *Turn) Wait(ctx context.Context) {
-	select {
-	case <-t.job.started:
-	case <-ctx.Done():
+// Ready returns a channel that is closed when the job may run.
+func (t *Turn) Ready() <-chan struct{} { return t.job.started }
+
+// Leave ends the job, whether or not it has started. Each job ends with exactly one call of Leave, Abandon or End.
+func (t *Turn) Leave() { t.end(0) }
+
+// Abandon ends a job whose caller gave up before the job was done. If the job had started, it waited too long, and so
+// have those behind it. The next few turns then go to the newest jobs, whose callers still have time.
+func (t *Turn) Abandon() { t.end(overtakesPerLoss) }
+
+// End calls Abandon if the job had to wait and the caller's context has ended, and otherwise Leave.
+func (t *Turn) End(caller context.Context) {
+	if t.queued && caller.Err() != nil {
+		t.Abandon()
+	} else {
+		t.Leave()
 	}
 }
 
-// Leave ends the job, whether or not it has started. It must be called exactly once.
-func (t *Turn) Leave() {
+func (t *Turn) end(overtakes int) {
 	s := t.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	ran := t.job.running > 0
+	if caller := t.job.parent; !caller.served { // Among many callers, each has too few turns to learn from a wasted one.
+		caller.overtakes = max(caller.overtakes, overtakes)
+	}
+	if !ran || t.job.overtook { // Older jobs must get some turns, whatever the callers do.
+		overtakes = 0
+	}
+
 	for n := &t.job; n != nil; n = n.parent {
 		if ran {
 			n.running--
@@ -161,6 +202,10 @@ func (t *Turn) Leave() {
 			n.waiting--
 		}
 
+		if n.waiting > 0 { // A caller with more jobs reorders only its own.
+			n.overtakes += overtakes
+			overtakes = 0
+		}
 		if n.parent != nil && n.running+n.waiting == 0 {
 			n.parent.members.Remove(n.place)
 			delete(s.groups, n.address)

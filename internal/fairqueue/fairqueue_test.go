@@ -1,6 +1,7 @@
 package fairqueue
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 )
 
 // order joins the jobs, each written as QUEUE/CALLER/N, ends one running job at a time, and returns them as they ran.
+// It abandons those whose names end in "!".
 func order(s *Set, jobs ...string) (ran []string) {
 	turns := map[string]*Turn{}
 	for _, job := range jobs {
@@ -19,7 +21,11 @@ func order(s *Set, jobs ...string) (ran []string) {
 	for len(jobs) > 0 {
 		i := slices.IndexFunc(jobs, func(job string) bool { return turns[job].Started() })
 		ran = append(ran, jobs[i])
-		turns[jobs[i]].Leave()
+		if strings.HasSuffix(jobs[i], "!") {
+			turns[jobs[i]].Abandon()
+		} else {
+			turns[jobs[i]].Leave()
+		}
 		jobs = slices.Delete(jobs, i, i+1)
 	}
 
@@ -34,6 +40,34 @@ func TestTurns(t *testing.T) {
 	} {
 		if got := strings.Join(order(New(1, Unlimited), strings.Fields(row.jobs)...), " "); got != row.want {
 			t.Errorf("%s: got %s, want %s", name, got, row.want)
+		}
+	}
+}
+
+func TestOrderAfterAnAbandonedJob(t *testing.T) {
+	for name, row := range map[string]struct{ jobs, want string }{
+		"the newest job is next": {"a/x/1! a/x/2 a/x/3 a/x/4", "a/x/1! a/x/4 a/x/3 a/x/2"},
+		"callers still take turns": {"a/x/1! a/x/2 a/x/3 a/y/1 a/y/2 a/z/1",
+			"a/x/1! a/y/1 a/z/1 a/x/3 a/y/2 a/x/2"},
+		"callers with one job each":      {"a/x/1! a/y/1 a/z/1", "a/x/1! a/z/1 a/y/1"},
+		"an account overtakes only once": {"a/x/1! b/x/1 c/x/1 c/x/2 c/x/3", "a/x/1! c/x/1 b/x/1 c/x/2 c/x/3"},
+	} {
+		if got := strings.Join(order(New(1, Unlimited), strings.Fields(row.jobs)...), " "); got != row.want {
+			t.Errorf("%s: got %s, want %s", name, got, row.want)
+		}
+	}
+}
+
+func TestOldJobsStartAlthoughEveryJobIsAbandoned(t *testing.T) {
+	var jobs []string
+	for i := range 100 {
+		jobs = append(jobs, fmt.Sprintf("a/x/%d!", i))
+	}
+
+	ran := order(New(1, Unlimited), jobs...)
+	for i := range 4 {
+		if got := ran[i*(overtakesPerLoss+1)]; got != fmt.Sprintf("a/x/%d!", i) {
+			t.Errorf("round %d begins with %s, want the oldest job", i, got)
 		}
 	}
 }
@@ -60,7 +94,7 @@ func TestLimitsAreUsedAndKept(t *testing.T) {
 		queueOf := map[*Turn]string{}
 		for _, step := range rapid.SliceOf(rapid.IntRange(-20, 10)).Draw(t, "steps") {
 			if step >= 0 && step < len(turns) {
-				turns[step].Leave()
+				turns[step].end(step % 2 * overtakesPerLoss)
 				turns = slices.Delete(turns, step, step+1)
 			} else {
 				queue := names.Draw(t, "queue")

@@ -77,8 +77,8 @@ type Call struct {
 type Capacity interface {
 	// Reserve reserves memory for stored data, which can be far larger than the request that reads it.
 	Reserve(bytes int) error
-	// MoveToWaitingRoom frees the request's slot, and reports whether it may go on waiting; see Request.Wait.
-	MoveToWaitingRoom(shares ...string) bool
+	// MoveToWaitingRoom frees the request's slot, or returns why it may not go on waiting; see Request.Wait.
+	MoveToWaitingRoom(shares ...string) error
 }
 
 // Result is the response to a call. If the call failed, only Epoch and Index are set.

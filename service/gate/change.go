@@ -128,7 +128,7 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 	var turn *fairqueue.Turn // in the record's queue. Unlike Request.turn, it outlasts each decision.
 	defer func() {
 		if turn != nil {
-			turn.Leave()
+			turn.End(r.Ctx)
 		}
 	}()
 	for conflicted := false; ctx.Err() == nil && time.Now().Before(until); {
@@ -157,7 +157,7 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 		}
 		if turn == nil && len(txn.Writes) > 0 {
 			record := string(rune(txn.Writes[0].Kind)) + string(txn.Writes[0].ID)
-			if conflicted || r.gate.records.Turns.Busy(record) {
+			if conflicted || r.gate.records.turns.Busy(record) {
 				left := time.Until(until)
 				if turn, err = r.awaitTurn(r.gate.records, record); err != nil {
 					return nil, err

@@ -56,14 +56,17 @@ func (r *Request) WipeGenerated() { r.generatedMaterial.Wipe() }
 
 func keygenCores() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
-// AwaitKeygen waits for a turn to generate a key, if generating a key of this spec is slow (RSA); see Enqueue.
+// AwaitKeygen waits for a turn to generate a key, if generating a key of this spec is slow (RSA); see enqueue.
 func (r *Request) AwaitKeygen(spec kms.KeySpec) error {
-	perCore, slow := queuedKeygens[spec]
-	if !slow {
+	if _, slow := queuedKeygens[spec]; !slow {
 		return nil
 	}
 
-	q := r.gate.keygen
-	q.PerCaller = perCore * keygenCores()
-	return r.Enqueue(q, r.Scope.Account)
+	return r.enqueue(r.gate.keygenFor(spec), r.Scope.Account)
+}
+
+func (s *queues) keygenFor(spec kms.KeySpec) queue {
+	q := s.keygen
+	q.perCaller = queuedKeygens[spec] * keygenCores()
+	return q
 }

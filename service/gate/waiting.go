@@ -20,15 +20,6 @@ const (
 	maxRestarts = 3
 )
 
-// Queue is a kind of work that requests do in turns.
-type Queue struct {
-	Turns     *fairqueue.Set
-	PerCaller int           // jobs that one caller may have in one queue of Turns
-	Patience  time.Duration // longest wait for a turn
-	Full      error         // for a request that may not wait, or by default has waited in vain
-	Expired   error         // if set, for a request that has waited in vain
-}
-
 // heldTurn is the turn that a request has. It has at most one, so it never holds one while it waits for another.
 type heldTurn struct {
 	*fairqueue.Turn
@@ -36,9 +27,9 @@ type heldTurn struct {
 	name string
 }
 
-// Enqueue waits for the caller's turn in the queue of that name, and then calls Recheck. The request keeps the turn
+// enqueue waits for the caller's turn in the queue of that name, and then calls Recheck. The request keeps the turn
 // until it calls EndTurn, needs another or is decided. So a handler that starts over does not wait again.
-func (r *Request) Enqueue(q Queue, name string) error {
+func (r *Request) enqueue(q queue, name string) error {
 	if err := r.hold(q, name); err != nil {
 		return err
 	}
@@ -46,18 +37,18 @@ func (r *Request) Enqueue(q Queue, name string) error {
 	return r.Recheck()
 }
 
-func (r *Request) hold(q Queue, name string) error {
+func (r *Request) hold(q queue, name string) error {
 	if r.viewOutdated { // A batch goes on after an item's error.
 		return errViewOutdated()
 	}
-	if r.turn.set == q.Turns && r.turn.name == name {
+	if r.turn.set == q.turns && r.turn.name == name {
 		return nil
 	}
 
 	r.EndTurn()
 	turn, err := r.awaitTurn(q, name)
 	if err == nil {
-		r.turn = heldTurn{turn, q.Turns, name}
+		r.turn = heldTurn{turn, q.turns, name}
 	}
 
 	return err
@@ -66,44 +57,78 @@ func (r *Request) hold(q Queue, name string) error {
 // EndTurn gives up the turn, if the request has one.
 func (r *Request) EndTurn() {
 	if r.turn.Turn != nil {
-		r.turn.Leave()
+		r.turn.End(r.Ctx)
 		r.turn = heldTurn{}
 	}
 }
 
 // awaitTurn returns a turn that has started.
-func (r *Request) awaitTurn(q Queue, name string) (*fairqueue.Turn, error) {
-	account, caller := cmp.Or(r.Scope.Account, "anonymous/"+name), cmp.Or(r.identity(), r.Call.Source)
-	turn := q.Turns.Join(name, caller, q.PerCaller)
+func (r *Request) awaitTurn(q queue, name string) (*fairqueue.Turn, error) {
+	caller := cmp.Or(r.identity(), r.Call.Source)
+	turn := q.turns.Join(name, caller, q.perCaller)
 	if turn == nil {
-		return nil, q.Full
+		return nil, q.full
 	}
 
 	// A free turn is taken even if the context has ended. That also happens when a client closes only the sending half
 	// of its connection.
-	if turn.Started() {
+	if !turn.Queued() {
 		return turn, nil
 	}
 
-	ctx, cancel := context.WithTimeout(r.Ctx, q.Patience)
-	defer cancel()
-	defer context.AfterFunc(r.gate.Closing, cancel)()
-	allowed := r.Wait(ctx, turn.Wait, account, account+"/"+caller)
-	if turn.Started() {
+	// Most waits are short, and must cost little beside a signature.
+	timer := time.NewTimer(shortWait)
+	defer timer.Stop()
+	select {
+	case <-turn.Ready():
 		return turn, nil
+	case <-timer.C:
 	}
 
-	turn.Leave()
+	account := cmp.Or(r.Scope.Account, "anonymous/"+name)
+	if err := r.waitLong(q, turn, account, account+"/"+caller); err != nil {
+		turn.End(r.Ctx)
+		return nil, err
+	}
+
+	return turn, nil
+}
+
+// waitLong waits for a turn in the door's waiting room.
+func (r *Request) waitLong(q queue, turn *fairqueue.Turn, shares ...string) error {
+	r.waited = true
+	if err := r.moveToWaitingRoom(shares); err != nil && !turn.Started() {
+		refusal := *kms.AsError(q.full) // Clients know the queue's status, but only the door knows the limit.
+		refusal.Message = kms.AsError(err).Message
+		return &refusal
+	}
+
+	timer := time.NewTimer(q.patience - shortWait)
+	defer timer.Stop()
+	select {
+	case <-turn.Ready():
+	case <-r.Ctx.Done():
+	case <-r.gate.Closing.Done():
+	case <-timer.C:
+	}
+
 	switch {
 	case r.Ctx.Err() != nil:
-		return nil, r.errContextEnded()
+		return r.errContextEnded()
+	case turn.Started():
+		return nil
 	case r.gate.Closing.Err() != nil:
-		return nil, kms.Errorf(kms.CodeUnavailable, "The node is stopping; nothing was changed. Use another node.")
-	case allowed && q.Expired != nil:
-		return nil, q.Expired
+		return kms.Errorf(kms.CodeUnavailable, "The node is stopping; nothing was changed. Use another node.")
 	default:
-		return nil, q.Full
+		return cmp.Or(q.expired, q.full)
 	}
+}
+
+func (r *Request) moveToWaitingRoom(shares []string) error {
+	if r.Call.Capacity == nil {
+		return nil
+	}
+	return r.Call.Capacity.MoveToWaitingRoom(shares...)
 }
 
 // Wait calls a function that may block until its context ends. If that takes long, the request moves to the door's
@@ -113,9 +138,9 @@ func (r *Request) Wait(ctx context.Context, block func(context.Context), shares 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	capacity, moved := r.Call.Capacity, make(chan bool, 1)
+	moved := make(chan bool, 1)
 	timer := time.AfterFunc(shortWait, func() {
-		ok := capacity == nil || capacity.MoveToWaitingRoom(shares...)
+		ok := r.moveToWaitingRoom(shares) == nil
 		if !ok {
 			cancel()
 		}
@@ -143,24 +168,36 @@ func (r *Request) Recheck() error {
 	if err := r.pin.Sealing(); err != nil {
 		return err
 	}
-	if r.changing || r.handler == nil { // The guards of a change cover what it has read.
+	if r.handler == nil {
 		return nil
 	}
-	if err := r.CheckLease(); err != nil {
-		return err
-	}
-	if r.handler.lasting && !r.leased { // A session outlives the state on which it was issued.
-		if err := r.gate.Node.Confirm(r.Ctx); err != nil {
+	if !r.changing {
+		if err := r.checkCurrent(); err != nil {
 			return err
 		}
 	}
-	if r.View.SameState(r.pin.View()) {
+
+	// The guards of a change cover what it has read. It starts over only to avoid work that they would reject.
+	guarded := r.changing && r.restarts >= maxRestarts
+	if guarded || r.View.SameState(r.pin.View()) {
 		return nil
 	}
 
 	r.restarts++
 	r.viewOutdated = r.restarts <= maxRestarts
 	return errViewOutdated()
+}
+
+// checkCurrent returns an error if the node's latest view may be too old for a read.
+func (r *Request) checkCurrent() error {
+	if err := r.CheckLease(); err != nil {
+		return err
+	}
+	if r.handler.lasting && !r.leased { // A session outlives the state on which it was issued.
+		return r.gate.Node.Confirm(r.Ctx)
+	}
+
+	return nil
 }
 
 func errViewOutdated() error {

@@ -18,9 +18,12 @@ type waitingRoom struct {
 
 func (waitingRoom) Reserve(int) error { return nil }
 
-func (w waitingRoom) MoveToWaitingRoom(shares ...string) bool {
+func (w waitingRoom) MoveToWaitingRoom(shares ...string) error {
 	w.moved <- shares[len(shares)-1]
-	return !w.full
+	if w.full {
+		return kms.Busy("No room.")
+	}
+	return nil
 }
 
 // slowIssuer is an issuer that Alice's role pod trusts, and that responds only after let is called.

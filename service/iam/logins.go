@@ -28,10 +28,10 @@ type CertificateLogin struct {
 	Name string // the role or trust anchor that the caller expects, or ""
 }
 
-func loginHandlers(all map[*kms.Operation]*gate.Handler, l *oidcLogins) {
+func loginHandlers(all map[*kms.Operation]*gate.Handler) {
 	options := []gate.Option{gate.Lasting, gate.RequestConditions(assumeRoleConditions),
 		gate.AuditResponse(func(r *gate.Request, a *Login) []audit.Pair { return sessionAudit(r, &a.SessionAnswer) })}
-	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.ReadOrWrite(checkTokenLogin, l.logInWithToken, options...))
+	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.ReadOrWrite(checkTokenLogin, logInWithToken, options...))
 	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.ReadOrWrite(checkAppRoleLogin, logInWithAppRole, options...))
 	all[kms.OpAssumeRole].AddAlternate(gate.ReadOrWrite(checkCertificateLogin, logInWithCertificate, options...))
 }
@@ -48,7 +48,7 @@ func checkTokenLogin(r *gate.Request, q *TokenLogin) error {
 	return nil
 }
 
-func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Change, error) {
+func logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Change, error) {
 	m, _, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Chang
 				"The auth mount %s does not accept tokens from the issuer %+.150q.", m.Path, issuer)
 		}
 	}
-	s, err := l.allowSession(r, web)
+	s, err := allowSession(r, web)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm/level"
-	"github.com/lockstep-kms/lockstep/internal/fairqueue"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -34,18 +33,16 @@ const (
 )
 
 func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
-	l := &oidcLogins{gate.Queue{Turns: fairqueue.New(64, 8), PerCaller: 128, Patience: 30 * time.Second,
-		Full: kms.Busy("The node is handling too many sign-ins; try again later.").RetryIn(time.Second)}}
 	all[kms.OpAssumeRole] = gate.Read(nil, assumeRole, gate.Lasting, gate.RequestConditions(assumeRoleConditions),
 		gate.AuditResponse(sessionAudit))
-	all[kms.OpAssumeRoleWithWebIdentity] = gate.Read(nil, l.assumeRole, gate.Lasting,
+	all[kms.OpAssumeRoleWithWebIdentity] = gate.Read(nil, assumeRoleWithWebIdentity, gate.Lasting,
 		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit))
-	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(nil, l.finishSignIn, gate.Lasting,
+	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(nil, finishSignIn, gate.Lasting,
 		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
-	loginHandlers(all, l)
-	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn, gate.WhileCutOff)
+	loginHandlers(all)
+	all[kms.OpBeginSignIn] = gate.Read(nil, beginSignIn, gate.WhileCutOff)
 	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(sessionTokenAudit))
-	commandLineHandlers(all, l)
+	commandLineHandlers(all)
 }
 
 // assumeRoleConditions returns the value of a condition key for any request for a role session. See gate.Facts.
@@ -76,13 +73,6 @@ func sessionTokenAudit(_ *gate.Request, a *kms.SessionTokenAnswer) []audit.Pair 
 // token.
 func credentialsAudit(id string, until time.Time) audit.Pair {
 	return audit.Members("credentials", audit.Texts("accessKeyId", id, "expiration", audit.Stamp(until))...)
-}
-
-// oidcLogins serves the logins with OpenID Connect tokens.
-type oidcLogins struct {
-	// consoleSignIns has a queue for each account, because each sign-in opens connections to the identity provider. The
-	// callers are anonymous, so their addresses take turns.
-	consoleSignIns gate.Queue
 }
 
 // sessionParams holds the requested properties of a session.

@@ -57,15 +57,15 @@ type loginCode struct {
 // maxLoginCode limits a code's length, so that it fits into a URL. A longer one would not fit into a session either.
 const maxLoginCode = 8192
 
-func commandLineHandlers(all map[*kms.Operation]*gate.Handler, l *oidcLogins) {
-	all[kms.OpPrepareLogin] = gate.Read(nil, l.prepareLogin, gate.Lasting, gate.RequestConditions(assumeRoleConditions))
+func commandLineHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpPrepareLogin] = gate.Read(nil, prepareLogin, gate.Lasting, gate.RequestConditions(assumeRoleConditions))
 	all[kms.OpConfirmLogin] = gate.Read(nil, confirmLogin, gate.Lasting)
 	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(nil, redeemLogin, gate.Lasting,
 		gate.AuditResponse(sessionAudit)))
 }
 
-func (l *oidcLogins) prepareLogin(r *gate.Request, q *kms.FinishSignInRequest) (any, error) {
-	s, err := l.allowSignIn(r, q)
+func prepareLogin(r *gate.Request, q *kms.FinishSignInRequest) (any, error) {
+	s, err := allowSignIn(r, q)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 // withConsoleProvider finds the OIDC provider for console sign-ins in the role's account, and passes it to the function
 // ask. Unauthenticated callers reach this code, so it reveals only a provider that the account has tagged for the
 // console, and nothing about the role.
-func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
+func withConsoleProvider(r *gate.Request, role string,
 	ask func(p *kms.Provider, clientID string) error) error {
 	account, _, err := parseRole(r, role)
 	if err != nil {
@@ -28,7 +28,7 @@ func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 			"administrator must add the tag %s to exactly one provider. The tag's value must be one of that "+
 			"provider's client IDs.", kms.ConsoleTag)
 	}
-	if err := r.Enqueue(l.consoleSignIns, account); err != nil {
+	if err := r.AwaitSignIn(account); err != nil {
 		return err
 	}
 	defer r.EndTurn()
@@ -68,9 +68,9 @@ func errProviderRefuses(refusal *oidc.Refusal) error {
 		"%v", refusal)
 }
 
-func (l *oidcLogins) beginSignIn(r *gate.Request, q *kms.BeginSignInRequest) (any, error) {
+func beginSignIn(r *gate.Request, q *kms.BeginSignInRequest) (any, error) {
 	a := &kms.BeginSignInAnswer{}
-	err := l.withConsoleProvider(r, q.RoleARN, func(p *kms.Provider, clientID string) (err error) {
+	err := withConsoleProvider(r, q.RoleARN, func(p *kms.Provider, clientID string) (err error) {
 		a.ClientID = clientID
 		a.Endpoint, a.Scope, err = r.OIDC().Authorization(r.Ctx, oidcProvider(p), p.Scope)
 		return err
@@ -85,8 +85,8 @@ func (l *oidcLogins) beginSignIn(r *gate.Request, q *kms.BeginSignInRequest) (an
 // only once, but the gate evaluates a refused request twice.
 type redeemedCode struct{ token, issuer, clientID string }
 
-func (l *oidcLogins) finishSignIn(r *gate.Request, q *kms.FinishSignInRequest) (any, error) {
-	s, err := l.allowSignIn(r, q)
+func finishSignIn(r *gate.Request, q *kms.FinishSignInRequest) (any, error) {
+	s, err := allowSignIn(r, q)
 	if err != nil {
 		return nil, err
 	}
@@ -94,9 +94,9 @@ func (l *oidcLogins) finishSignIn(r *gate.Request, q *kms.FinishSignInRequest) (
 }
 
 // allowSignIn redeems the provider's code, and returns the session that the person may have.
-func (l *oidcLogins) allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*webSession, error) {
+func allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*webSession, error) {
 	got, err := gate.Once(r, func() (got redeemedCode, err error) {
-		err = l.withConsoleProvider(r, q.RoleARN, func(p *kms.Provider, clientID string) (err error) {
+		err = withConsoleProvider(r, q.RoleARN, func(p *kms.Provider, clientID string) (err error) {
 			if q.Error != "" || q.Code == "" {
 				return &oidc.Refusal{Code: q.Error, Description: q.ErrorDescription}
 			}
@@ -112,7 +112,7 @@ func (l *oidcLogins) allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*
 		return nil, err
 	}
 	account, _, _ := parseRole(r, q.RoleARN) // withConsoleProvider has already validated the ARN.
-	_, claims, err := l.verify(r, account, got.token, kms.RoleLogins{})
+	_, claims, err := verifyWebToken(r, account, got.token, kms.RoleLogins{})
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (l *oidcLogins) allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*
 	}
 	name := consoleSessionName(claims)
 	r.Note("roleSessionName", name)
-	return l.allowSession(r, &kms.AssumeRoleWithWebIdentityRequest{WebIdentityToken: kms.SensitiveString(got.token),
+	return allowSession(r, &kms.AssumeRoleWithWebIdentityRequest{WebIdentityToken: kms.SensitiveString(got.token),
 		RoleARN: q.RoleARN, RoleSessionName: name})
 }
 

@@ -59,8 +59,8 @@ func setWebIdentity(r *gate.Request, p *catalog.Provider, subject, audience, per
 	})
 }
 
-func (l *oidcLogins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
-	s, err := l.allowSession(r, q)
+func assumeRoleWithWebIdentity(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
+	s, err := allowSession(r, q)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (l *oidcLogins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentit
 
 // allowSession authenticates the caller by a token from an issuer that the role's account trusts. Until the token's
 // signature is verified, the caller is anonymous and learns nothing about the account.
-func (l *oidcLogins) allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*webSession, error) {
+func allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*webSession, error) {
 	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil, nil}
 	account, _, err := parseRole(r, q.RoleARN)
 	if err != nil {
@@ -79,7 +79,7 @@ func (l *oidcLogins) allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdent
 	if i, _ := roleByARN(r, w.role); i != nil { // An error is reported below, once the token is verified.
 		settings = i.LoginSettings()
 	}
-	p, claims, err := l.verify(r, account, string(q.WebIdentityToken), settings)
+	p, claims, err := verifyWebToken(r, account, string(q.WebIdentityToken), settings)
 	if err != nil {
 		return nil, err
 	}
@@ -159,8 +159,8 @@ func checkWebTags(t *oidc.SessionTags) error {
 	return checkTransitive(t.Tags, t.Transitive)
 }
 
-// verify verifies a token against the account's provider for the token's issuer.
-func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms.RoleLogins) (
+// verifyWebToken verifies a token against the account's provider for the token's issuer.
+func verifyWebToken(r *gate.Request, account, token string, settings kms.RoleLogins) (
 	*catalog.Provider, *oidc.Claims, error) {
 	issuer, err := oidc.Peek(token)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // lookUpAsCloudTrail returns one page of the audit records that the caller may see.
-func (l *lookupQueues) lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailRequest) (any, error) {
+func lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (l *lookupQueues) lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailR
 	if ask.After, err = parseNextToken(r, q); err != nil {
 		return nil, err
 	}
-	found, silent, err := l.find(r, ask)
+	found, silent, err := searchTrails(r, ask)
 	if err != nil {
 		return nil, err
 	}

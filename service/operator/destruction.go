@@ -44,7 +44,7 @@ func handleCopiesQuestion(_ context.Context, s *gate.Gate, _ *catalog.View, _ *c
 	return s.Cluster.Copies(), nil
 }
 
-func (l *lookupQueues) destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
+func destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (l *lookupQueues) destructionStatus(r *gate.Request, _ *ceremony.Destructio
 		return nil, err
 	}
 	if r.Key.ID != "" && len(keys) == 0 {
-		found, err := l.findDeletionInTrail(r)
+		found, err := findDeletionInTrail(r)
 		if err != nil {
 			return nil, err
 		}
@@ -184,7 +184,7 @@ func oldest(a, b int64) int64 {
 
 // findDeletionInTrail searches the audit trail for the time of a key's deletion. It is for keys that were deleted so
 // long ago that no tombstone is left.
-func (l *lookupQueues) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
+func findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
 	s := r.Scope
 	if r.Key.Scope.Region != "" {
 		s = r.Key.Scope
@@ -212,7 +212,7 @@ func (l *lookupQueues) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey,
 			}
 			k.InUse = true
 		}
-		found, missed, err := l.find(r, &eventsQuestion{Account: r.Scope.Account, Query: index.Query{Event: kms.EventDeleteKey, Key: arn, All: true, Limit: 1}})
+		found, missed, err := searchTrails(r, &eventsQuestion{Account: r.Scope.Account, Query: index.Query{Event: kms.EventDeleteKey, Key: arn, All: true, Limit: 1}})
 		if err != nil {
 			return k, err
 		}

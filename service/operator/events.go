@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"reflect"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,37 +35,12 @@ const (
 	// continues from there. The timeout must be less than one second, which is how long the asking node waits for a
 	// response.
 	searchTimeout = 700 * time.Millisecond
-
-	maxLookups = 64 // lookups of one caller that are running or waiting
 )
 
-// lookupQueues limits the number of concurrent searches of the audit trail, because each search
-// costs disk reads and memory on every node. One queue is for the searches that this node starts, and another
-// for those that it runs for other nodes. With one queue, two nodes could fill their queues and then wait for each
-// other forever.
-type lookupQueues struct {
-	asking    gate.Queue     // lookups that this node starts across all nodes' trails
-	answering *fairqueue.Set // searches of this node's trail for other members
-}
-
-func newLookupQueues() *lookupQueues {
-	return &lookupQueues{
-		asking: gate.Queue{Turns: fairqueue.New(maxRunningLookups(), fairqueue.Unlimited), PerCaller: maxLookups,
-			Patience: 30 * time.Second, Full: errTooManyLookups()},
-		answering: fairqueue.New(maxRunningLookups(), fairqueue.Unlimited),
-	}
-}
-
-func maxRunningLookups() int { return max(2, runtime.GOMAXPROCS(0)) }
-
-func errTooManyLookups() error {
-	return kms.Busy("Too many audit log searches are in progress; try again later.").RetryIn(time.Second)
-}
-
-func (l *lookupQueues) bind(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, l.lookUp)
-	all[kms.OpLookupEvents].AddAlternate(gate.Read(nil, l.lookUpAsCloudTrail))
-	all[kms.OpDestructionStatus] = gate.Read(nil, l.destructionStatus)
+func eventHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, lookUp)
+	all[kms.OpLookupEvents].AddAlternate(gate.Read(nil, lookUpAsCloudTrail))
+	all[kms.OpDestructionStatus] = gate.Read(nil, destructionStatus)
 }
 
 // parseFilter validates a filter field of a LookupEvents request and adds it to the audit record. Errors use the
@@ -123,7 +97,7 @@ func parseEventTime(field, text string) (int64, error) {
 }
 
 // lookUp returns one page of the audit records that the caller may see.
-func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
+func lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -133,18 +107,18 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 	}
 	var resource *kms.AuditResource
 	if q.Resource != "" {
-		if resource, err = l.resolveResource(r, ask, q.Resource); err != nil {
+		if resource, err = resolveResource(r, ask, q.Resource); err != nil {
 			return nil, err
 		}
 	} else if ask.Query.Key != "" {
 		resource = meaningOf(r, ask.Query.Key, ask.Query.All).describe(r, ask.Query.All)
 	}
-	unasked, err := l.addSubjects(r, ask, q.UserName)
+	unasked, err := addSubjects(r, ask, q.UserName)
 	if err != nil {
 		return nil, err
 	}
 	ask.Query.Cover = q.Marker == ""
-	found, silent, err := l.find(r, ask)
+	found, silent, err := searchTrails(r, ask)
 	if err != nil {
 		return nil, err
 	}
@@ -165,12 +139,12 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 }
 
 // addSubjects extends a search by name to the subjects that last used the name, because not all their tokens carry it.
-func (l *lookupQueues) addSubjects(r *gate.Request, ask *eventsQuestion, name string) (silent int, err error) {
+func addSubjects(r *gate.Request, ask *eventsQuestion, name string) (silent int, err error) {
 	if name = strings.ToLower(name); name == "" {
 		return 0, nil
 	}
 	q, a := &ask.Query, ask.Query.Attributes
-	found, silent, err := l.find(r, &eventsQuestion{Account: ask.Account,
+	found, silent, err := searchTrails(r, &eventsQuestion{Account: ask.Account,
 		Query: index.Query{Principal: name, Account: q.Account, Visible: q.Visible, All: q.All, Limit: defaultEvents}})
 	for _, node := range found {
 		for _, h := range node.Page.Hits {
@@ -191,12 +165,12 @@ func pageOfEvents(found []eventsAnswer, limit int) ([]index.Hit, *eventPosition)
 	return hits, next
 }
 
-// find waits for the caller's turn in the queue, and then searches the trails of all nodes.
-func (l *lookupQueues) find(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
+// searchTrails waits for the caller's turn in the queue, and then searches the trails of all nodes.
+func searchTrails(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
 	if r.Trail() == nil {
 		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node has no audit file to search.")
 	}
-	if err := r.Enqueue(l.asking, r.Scope.Account); err != nil { // Further searches of the request use the same turn.
+	if err := r.AwaitSearch(); err != nil { // Further searches of the request use the same turn.
 		return nil, 0, err
 	}
 	return findEvents(r, ask)
@@ -342,21 +316,26 @@ type eventsAnswer struct {
 	Page index.Page `cbor:"1,keyasint"`
 }
 
+// peerSearches queues the searches that this node runs for other members. If they shared the gate's queue, two nodes
+// could fill their queues and then wait for each other forever.
+type peerSearches struct{ turns *fairqueue.Set }
+
 // handleEventsQuestion searches this node's audit file for another member, after waiting for the caller's turn in the
 // queue.
-func (l *lookupQueues) handleEventsQuestion(ctx context.Context, s *gate.Gate, _ *catalog.View,
+func (p peerSearches) handleEventsQuestion(ctx context.Context, s *gate.Gate, _ *catalog.View,
 	q *eventsQuestion) (any, error) {
-	turn := l.answering.Join(q.Account, "", maxLookups)
+	turn := p.turns.Join(q.Account, "", gate.MaxSearches)
 	if turn == nil {
-		return nil, errTooManyLookups()
+		return nil, gate.ErrTooManySearches()
 	}
-	defer turn.Leave()
+	defer turn.End(ctx)
 
-	turn.Wait(ctx)
-	if !turn.Started() {
-		return nil, errTooManyLookups()
+	select {
+	case <-turn.Ready():
+		return searchOwnTrail(ctx, s.NodeName, s.Trail, q)
+	case <-ctx.Done():
+		return nil, gate.ErrTooManySearches()
 	}
-	return searchOwnTrail(ctx, s.NodeName, s.Trail, q)
 }
 
 // searchOwnTrail searches this node's audit file.

@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -159,14 +160,15 @@ func (b *busyTrail) Search(_ context.Context, q index.Query) (index.Page, error)
 // others.
 func TestMembersAreAnsweredInTurn(t *testing.T) {
 	trail := &busyTrail{release: make(chan struct{})}
-	s, l := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable()), newLookupQueues()
+	s := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable())
+	l := peerSearches{gate.NewSearchTurns()}
 	look := func(account string) error {
 		_, err := l.handleEventsQuestion(context.Background(), s, nil, &eventsQuestion{Account: account})
 		return err
 	}
 	const beyond = 5
-	greedy, other := make(chan error, maxLookups+beyond), make(chan error, 1)
-	for range maxLookups + beyond {
+	greedy, other := make(chan error, gate.MaxSearches+beyond), make(chan error, 1)
+	for range gate.MaxSearches + beyond {
 		go func() { greedy <- look("greedy") }()
 	}
 	patience := time.After(time.Minute)
@@ -186,13 +188,13 @@ func TestMembersAreAnsweredInTurn(t *testing.T) {
 	if err := <-other; err != nil {
 		t.Errorf("another account: %v", err)
 	}
-	for range maxLookups {
+	for range gate.MaxSearches {
 		if err := <-greedy; err != nil {
 			t.Errorf("within the share: %v", err)
 		}
 	}
-	if most := int(trail.most.Load()); most > maxRunningLookups() {
-		t.Errorf("%d looked up at a time, want %d at most", most, maxRunningLookups())
+	if most, want := int(trail.most.Load()), max(2, runtime.GOMAXPROCS(0)); most > want {
+		t.Errorf("%d looked up at a time, want %d at most", most, want)
 	}
 	if got := trail.bytes.Load(); got != maxNodeBytes {
 		t.Errorf("an answer has up to %d bytes, want %d", got, maxNodeBytes)

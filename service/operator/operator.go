@@ -21,18 +21,17 @@ func Bind(t *gate.Table) {
 		"KeyShares":    parseKeyShares,
 		"DeletedKey":   gate.StringParser(parseDeletedKey),
 	})
-	l := newLookupQueues()
 	bindClusterHandlers(t.Handlers)
 	bindSettingHandlers(t.Handlers)
 	bindSiteHandlers(t)
 	bindAnchorHandlers(t.Handlers)
 	bindRekeyHandlers(t.Handlers)
 	bindAutoUnsealHandlers(t.Handlers)
-	l.bind(t.Handlers)
+	eventHandlers(t.Handlers)
 	t.QuestionHandlers[questionKeys] = gate.NewQuestionHandler(handleKeysQuestion)
 	t.QuestionHandlers[questionCopies] = gate.NewQuestionHandler(handleCopiesQuestion)
 	t.QuestionHandlers[questionStatus] = gate.NewQuestionHandler(handleStatusQuestion)
-	t.QuestionHandlers[questionEvents] = gate.NewQuestionHandler(l.handleEventsQuestion)
+	t.QuestionHandlers[questionEvents] = gate.NewQuestionHandler(peerSearches{gate.NewSearchTurns()}.handleEventsQuestion)
 }
 
 func bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
