@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/fairqueue"
 )
 
 const (
@@ -34,7 +36,7 @@ type Pool struct {
 
 	limit      func() int
 	onFull     func(closed net.Addr)
-	handshakes chan struct{} // has an element for each turn; see AwaitHandshake
+	handshakes *fairqueue.Set // see AwaitHandshake
 
 	mu                    sync.Mutex // guards the remaining fields
 	open                  map[net.Conn]*entry
@@ -51,7 +53,7 @@ type Pool struct {
 func NewPool(limit func() int, onFull func(closed net.Addr)) *Pool {
 	return &Pool{limit: limit, Floor: limit, onFull: onFull,
 		open: map[net.Conn]*entry{}, pinned: map[*entry]func() bool{},
-		handshakes: make(chan struct{}, handshakesPerCore*runtime.GOMAXPROCS(0)),
+		handshakes: fairqueue.New(handshakesPerCore*runtime.GOMAXPROCS(0), fairqueue.Unlimited),
 		queues:     queues{bySource: map[netip.Prefix]*[states]queue{}}}
 }
 

@@ -47,6 +47,9 @@ func Harden() error {
 	return nil
 }
 
+// AtEOF always reports false on Windows, where Go's sockets cannot be examined without blocking.
+func AtEOF(uintptr) bool { return false }
+
 // BootClock returns the time since the machine started, including time spent suspended.
 func BootClock() time.Duration { return windows.DurationSinceBoot() }
 

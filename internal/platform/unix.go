@@ -45,6 +45,15 @@ func OpenFileLimit() int {
 	return int(min(limit.Cur, math.MaxInt32))
 }
 
+// AtEOF reports whether a read from a non-blocking socket would find it closed or reset. It consumes nothing.
+func AtEOF(socket uintptr) bool {
+	n, _, err := unix.Recvfrom(int(socket), make([]byte, 1), unix.MSG_PEEK)
+	if err != nil {
+		return errors.Is(err, unix.ECONNRESET)
+	}
+	return n == 0
+}
+
 // BootClock returns the time since a fixed moment, including time that the machine spent suspended.
 func BootClock() time.Duration {
 	var ts unix.Timespec
