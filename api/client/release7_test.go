@@ -4,6 +4,7 @@ package client_test
 
 import (
 	"context"
+	"crypto"
 	"crypto/ed25519"
 	"crypto/tls"
 	"embed"
