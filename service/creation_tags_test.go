@@ -68,3 +68,22 @@ func TestOnlyCreateKeyTakesResourceTagsFromTheRequest(t *testing.T) {
 		w.WantRefused(t, c.byTag+" by tag", w.As(carl), c.op, c.request, kms.CodeAccessDenied)
 	}
 }
+
+// The upgrade notes of release 7 name these conditions.
+func TestResourceTagConditionsCanTakeKeyCreationAway(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	carl := w.NewCarl(t)
+	allow := func(condition string) kms.PolicyDocument { return servicetest.Permit("kms:*", "*", condition) }
+	for _, document := range []kms.PolicyDocument{
+		allow(`{"Null":{"aws:ResourceTag/Team":"true"}}`),
+		allow(`{"StringNotEquals":{"aws:ResourceTag/Team":"blue"}}`),
+		allow(`{"StringEqualsIfExists":{"aws:ResourceTag/Team":"red"}}`),
+		servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"),
+			servicetest.Statement("Deny", "kms:*", "*", `{"Null":{"aws:ResourceTag/Team":"false"}}`)),
+	} {
+		w.PutPolicy(t, "user/", "carl", document)
+		w.Must(t, carl, kms.OpCreateKey, &kms.CreateKeyRequest{})
+		w.WantRefused(t, string(document), w.As(carl), kms.OpCreateKey, &kms.CreateKeyRequest{Tags: team("blue")},
+			kms.CodeAccessDenied)
+	}
+}
