@@ -183,7 +183,7 @@ type Failure struct {
 	// Reason is only for the node's log, and is "" if the request had no credentials. It contains no secrets, but may
 	// quote the request.
 	Reason string
-	// Session is set if the request's session token is not valid. Only the cluster makes tokens, so none can be guessed.
+	// Session is set if the request's session token is not valid. Unlike a secret, no token can be guessed.
 	Session bool
 	// Client is the KMIP client whose own certificate was refused, or nil.
 	Client *Principal

@@ -187,7 +187,7 @@ func (t *Turn) end(overtakes int) {
 	defer s.mu.Unlock()
 
 	ran := t.job.running > 0
-	if caller := t.job.parent; !caller.served { // Among many callers, each has too few turns to learn from a wasted one.
+	if caller := t.job.parent; !caller.served { // Among many callers, each has too few turns to waste one.
 		caller.overtakes = max(caller.overtakes, overtakes)
 	}
 	if !ran || t.job.overtook { // Older jobs must get some turns, whatever the callers do.

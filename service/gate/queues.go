@@ -32,7 +32,7 @@ type queues struct {
 	// signIns has a queue for each account, because each console sign-in opens connections to the identity provider.
 	// The callers are anonymous, so their addresses take turns.
 	signIns queue
-	// searches has a queue for each account's searches of the audit log, which cost disk reads and memory on every node.
+	// searches has a queue for each account's audit searches, which cost disk reads and memory on every node.
 	searches queue
 }
 

@@ -212,7 +212,8 @@ func findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
 			}
 			k.InUse = true
 		}
-		found, missed, err := searchTrails(r, &eventsQuestion{Account: r.Scope.Account, Query: index.Query{Event: kms.EventDeleteKey, Key: arn, All: true, Limit: 1}})
+		found, missed, err := searchTrails(r, &eventsQuestion{Account: r.Scope.Account,
+			Query: index.Query{Event: kms.EventDeleteKey, Key: arn, All: true, Limit: 1}})
 		if err != nil {
 			return k, err
 		}

@@ -31,7 +31,8 @@ func Bind(t *gate.Table) {
 	t.QuestionHandlers[questionKeys] = gate.NewQuestionHandler(handleKeysQuestion)
 	t.QuestionHandlers[questionCopies] = gate.NewQuestionHandler(handleCopiesQuestion)
 	t.QuestionHandlers[questionStatus] = gate.NewQuestionHandler(handleStatusQuestion)
-	t.QuestionHandlers[questionEvents] = gate.NewQuestionHandler(peerSearches{gate.NewSearchTurns()}.handleEventsQuestion)
+	searches := peerSearches{gate.NewSearchTurns()}
+	t.QuestionHandlers[questionEvents] = gate.NewQuestionHandler(searches.handleEventsQuestion)
 }
 
 func bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
