@@ -186,3 +186,28 @@ func TestWaitingRoomRefusalNamesItsLimit(t *testing.T) {
 		}
 	})
 }
+
+// unwatched is a context that must not be waited for.
+type unwatched struct {
+	context.Context
+	t *testing.T
+}
+
+func (c unwatched) Done() <-chan struct{} {
+	c.t.Error("the request's context is watched")
+	return nil
+}
+
+// On a busy node nearly every signature waits briefly. Deriving contexts for that costs a twelfth of its CPU time.
+func TestShortWaitDerivesNoContext(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrial(workload{}, 1).gate
+		time.AfterFunc(shortWait/2, g.cores.turns.Join("", "", 1).Leave)
+
+		r := &Request{Ctx: unwatched{context.Background(), t}, Call: &Call{}, gate: g}
+		if err := r.hold(g.cores, ""); err != nil {
+			t.Errorf("got %v, want a turn", err)
+		}
+	})
+}
