@@ -9,9 +9,10 @@ import (
 	"testing"
 )
 
-// A test that skips by itself for a missing program passes in CI without having run.
-func TestMissingProgramsFailInCI(t *testing.T) {
-	bypass := regexp.MustCompile(`exec\.LookPath\(|[eE]nv\("CI"\)|\.Skipf?\((err\)|.*(install|missing))`)
+// A test that checks by itself for a program or for root can pass in CI without having run.
+func TestMissingRequirementsFailInCI(t *testing.T) {
+	bypass := regexp.MustCompile(`exec\.LookPath\(|[eE]nv\("CI"\)|\.Skipf?\((err\)|.*(install|missing|\broot\b))|` +
+		`Gete?uid\(\) == 0`)
 	err := fs.WalkDir(os.DirFS("."), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // disk opens files that fail on demand.
@@ -303,10 +305,13 @@ func TestMode(t *testing.T) {
 			t.Errorf("a file with mode %o has %v, %v", mode, info.Mode(), err)
 		}
 	}
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make a file of another user")
-	}
+}
+
+func TestModeOfAnotherUsersFile(t *testing.T) {
+	need.Root(t, "give a file to another user")
 	const other = 65534
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	must(t, os.WriteFile(path, []byte("before\n"), 0o600))
 	must(t, os.Chmod(path, 0o644), os.Chown(path, other, other))
 	if s, err := OpenFile(path, FileOptions{}); err == nil {
 		s.Close()

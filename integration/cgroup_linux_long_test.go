@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // memoryGroup is a cgroup in which the kernel kills a process that exceeds the memory limit.
@@ -18,6 +20,7 @@ type memoryGroup struct {
 }
 
 func newMemoryGroup(t *testing.T, mib int) *memoryGroup {
+	need.Root(t, "create a cgroup")
 	own, err := os.ReadFile("/proc/self/cgroup")
 	check(t, err)
 
@@ -31,7 +34,7 @@ func newMemoryGroup(t *testing.T, mib int) *memoryGroup {
 
 	dir, err := os.MkdirTemp(parent, "lockstep-test-")
 	if err != nil {
-		t.Skipf("this test needs root, to create a cgroup: %v", err)
+		t.Skipf("this process may not create a cgroup: %v", err)
 	}
 	t.Cleanup(func() { os.Remove(dir) })
 

@@ -12,14 +12,13 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 // An unprivileged operator follows the error and the page. The test itself stands in for sudo.
 func TestAdviceForAPrivateBackupDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can run commands as another user")
-	}
+	need.Root(t, "run commands as another user")
 	t.Parallel()
 	r := rekeyingOf(t, testcluster.Options{Nodes: 1})
 	home, err := os.MkdirTemp("", "lockstep-operator-") // Other users cannot enter t.TempDir.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 var errNoSpace = &fs.PathError{Op: "write", Path: logFile, Err: unix.ENOSPC}
@@ -82,10 +84,11 @@ func TestFailedSyncIsNeverRetried(t *testing.T) {
 
 // TestRealDiskFillsUp checks the errors that bbolt really returns, and its file after the rollbacks.
 func TestRealDiskFillsUp(t *testing.T) {
+	need.Root(t, "mount a disk")
 	synctest.Test(t, func(t *testing.T) {
 		runtime.LockOSThread() // The thread, and its mounts, end with the test.
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-			t.Skip("mounting needs root: ", err)
+			need.Missing(t, "no mount namespace: %v", err)
 		}
 		dir := t.TempDir()
 		must(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))

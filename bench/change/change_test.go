@@ -4,15 +4,25 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/bench/internal/testports"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
-func TestSecretCases(t *testing.T) {
+func runCases(t *testing.T, cases ...string) *servers {
+	t.Helper()
 	s := &servers{ctx: t.Context(), dir: t.TempDir(), options: options{rounds: 1, changes: 2, versions: 3,
-		basePort: testports.Base(t), cases: []string{"secret", "versions", "capped", "large"}}}
-	defer s.stop()
+		basePort: testports.Base(t), cases: cases}}
+	t.Cleanup(s.stop)
 	if err := run(s); err != nil {
 		t.Fatal(err)
 	}
+	return s
+}
+
+func TestSecretCases(t *testing.T) { runCases(t, "secret", "versions", "capped") }
+
+func TestLargeCaseCountsWrittenBytes(t *testing.T) {
+	need.Root(t, "read a node's I/O counters")
+	s := runCases(t, "large")
 
 	written, err := s.written()
 	leader := written[s.vaults[0].pids[0]]

@@ -10,7 +10,7 @@
 //
 //   - capped is like versions, but with a limit of 200, so that each write also destroys the oldest version.
 //
-//   - large writes new secrets of 512 KiB, and also reports the bytes that each node writes.
+//   - large writes new secrets of 512 KiB, and also reports the bytes that each node writes. It needs root.
 //
 //     go run ./bench/change
 //     go run ./bench/change -bao /usr/bin/bao -program /usr/bin/lockstep

@@ -131,7 +131,7 @@ func (s *servers) written() (map[int]lab.Written, error) {
 		for _, pid := range v.pids {
 			w, err := lab.WrittenBy(pid)
 			if err != nil {
-				return nil, err
+				return nil, fmt.Errorf("reading a node's I/O counters, which needs root: %w", err)
 			}
 			all[pid] = w
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/bench/internal/trusted"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 // sample is a module whose tests miss the upper bound of Valid, and never reach Unused.
@@ -53,8 +54,9 @@ func TestFailsFromItsSecondRun(t *testing.T) {
 
 func enterSample(t *testing.T) {
 	t.Helper()
+	need.Root(t, "isolate tests")
 	if _, err := command(t.Context(), "", nil, isolated("true")...); err != nil {
-		t.Skipf("this machine cannot isolate tests: %v", err)
+		need.Missing(t, "this machine cannot isolate tests: %v", err)
 	}
 	t.Chdir(t.TempDir())
 	for name, text := range sample {

@@ -20,6 +20,7 @@ func must(t *testing.T, err error) {
 }
 
 func twoHosts(t *testing.T) (n *Network, a, b *Host) {
+	need.Root(t, "create network namespaces")
 	t.Parallel() // Every network uses the same addresses.
 	n, err := New(2)
 	if errors.Is(err, ErrUnavailable) {

@@ -139,10 +139,8 @@ func noLockChild() {
 	if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{}); err != nil {
 		fmt.Println("setrlimit=", err)
 	}
-	if os.Geteuid() == 0 {
-		if err := unix.Setuid(65534); err != nil {
-			fmt.Println("setuid=", err)
-		}
+	if err := unix.Setuid(65534); err != nil && err != unix.EPERM { // An ordinary user need not change.
+		fmt.Println("setuid=", err)
 	}
 	_, err := NewLocked(1, false)
 	fmt.Println("new=", err)

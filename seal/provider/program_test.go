@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
@@ -210,14 +211,17 @@ func TestProgramMustBeTrusted(t *testing.T) {
 	}
 	writeProgram(t, p.path, "#!/bin/sh\r\n")
 	wantError(t, roundTrip(t.Context(), p), "Unix line endings")
-	if os.Geteuid() == 0 {
-		noError(t, os.Chown(p.path, 1, 1))
-		wantError(t, roundTrip(t.Context(), p), "another user")
-	}
 	noError(t, os.Chmod(p.path, 0o600))
 	wantError(t, roundTrip(t.Context(), p), "chmod 755")
 	p.path += " --flag"
 	wantError(t, roundTrip(t.Context(), p), "no arguments")
+}
+
+func TestProgramOfAnotherUserIsRefused(t *testing.T) {
+	need.Root(t, "give a file to another user")
+	p, _ := script(t, scramble)
+	noError(t, os.Chown(p.path, 1, 1))
+	wantError(t, roundTrip(t.Context(), p), "another user")
 }
 
 // Anybody can encrypt to an HSM's public key. Even a ciphertext of the right wrapping key fails the MAC.

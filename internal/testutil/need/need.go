@@ -20,6 +20,19 @@ func Program(t testing.TB, name string) string {
 	return path
 }
 
+// Root calls Missing unless the process runs as root. With LOCKSTEP_TEST_WITHOUT_ROOT it skips the test even if CI is
+// set, so that a developer can run .ci/run without root.
+func Root(t testing.TB, purpose string) {
+	t.Helper()
+	if os.Geteuid() == 0 {
+		return
+	}
+	if os.Getenv("LOCKSTEP_TEST_WITHOUT_ROOT") != "" {
+		t.Skipf("only root can %s", purpose)
+	}
+	Missing(t, "only root can %s", purpose)
+}
+
 // Missing skips the test, or fails it in CI.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()

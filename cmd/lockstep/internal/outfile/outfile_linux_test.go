@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 func must(t *testing.T, err error) {
@@ -42,6 +44,7 @@ func TestLinkToAMissingFile(t *testing.T) {
 }
 
 func TestOwnerAndMode(t *testing.T) {
+	need.Root(t, "give a file to another user")
 	const service = 4321
 	for _, tt := range []struct {
 		dir, before, after fs.FileMode
@@ -50,9 +53,7 @@ func TestOwnerAndMode(t *testing.T) {
 		name := filepath.Join(t.TempDir(), "file")
 		must(t, os.WriteFile(name, []byte("old"), 0o600))
 		must(t, os.Chmod(name, tt.before))
-		if err := os.Chown(name, service, service); err != nil {
-			t.Skip("giving a file away needs root: ", err)
-		}
+		must(t, os.Chown(name, service, service))
 		must(t, os.Chmod(filepath.Dir(name), tt.dir))
 		must(t, Replace(name, []byte("new"), 0o600))
 		want(t, name, "new", tt.after, tt.owner)
@@ -65,9 +66,10 @@ func TestOwnerAndMode(t *testing.T) {
 }
 
 func TestMountedFile(t *testing.T) {
+	need.Root(t, "mount a file")
 	runtime.LockOSThread() // The thread, and its mounts, end with the test.
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		t.Skip("mounting needs root: ", err)
+		need.Missing(t, "no mount namespace: %v", err)
 	}
 	must(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
 	mount := func(source, target, system string, flags uintptr) {
@@ -105,11 +107,10 @@ func TestOverwriteLeavesHardLinksAlone(t *testing.T) {
 }
 
 func TestOverwriteWritesWhateverReplaceWrites(t *testing.T) {
+	need.Root(t, "give a file to another user")
 	const user = 4321
 	t.Chdir(t.TempDir())
-	if err := os.Chown(".", user, 0); err != nil {
-		t.Skip("giving a file away needs root: ", err)
-	}
+	must(t, os.Chown(".", user, 0))
 	for _, name := range []string{"own", "other"} {
 		must(t, os.WriteFile(name, []byte("old"), 0o440))
 	}
