@@ -1,6 +1,10 @@
 package door
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
 
 const (
 	// placesPerSlot is the size of the waiting room, as a multiple of Config.Concurrency.
@@ -9,7 +13,15 @@ const (
 	bytesPerPlace = 32 << 10
 	// minWaitingMemory lets a few requests wait even on a node whose state fills its memory.
 	minWaitingMemory = 4 << 20
+	// waitingMemoryPerByte replaces memoryPerByte for a request that waits. It holds only its body and the decoded
+	// message, and few such requests do their work at a time.
+	waitingMemoryPerByte = 8
 )
+
+func errNoMemoryToWait() error {
+	return kms.Busy("The waiting requests have used up their share of the node's memory. Send fewer at a time, or " +
+		"use another node.")
+}
 
 // waitingRoom counts the requests that have given up their slots because they wait for something slow. Each belongs to
 // shares, such as an account and a caller. A request gets a place while its shares together hold less than twice of
@@ -48,8 +60,11 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) error {
 	if a.limiter == nil {
 		return nil
 	}
-	if a.limiter != a.door.Serving { // It needs its slot afterwards, as with wait=all.
-		return a.keepSlot(errBusy())
+	if a.limiter != a.door.Serving { // It needs its slot afterwards, as with wait=all, so it leaves half to others.
+		if 2*(a.limiter.InUse()-1) >= a.limiter.Limit() {
+			return errBusy()
+		}
+		return nil
 	}
 
 	var held holding
@@ -60,10 +75,13 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) error {
 		return errBusy()
 	}
 	if m.spare != nil && held.bytes/2 >= max(m.spare()-m.reserved.Load(), minWaitingMemory-w.total.unreserved) {
-		if a.size() > maxUsualRequest && a.memory.lane == nil { // It has reserved far more than it uses while it waits.
-			return a.keepSlot(errShortOfMemory)
-		}
-		return errShortOfMemory
+		return errNoMemoryToWait()
+	}
+
+	if m.spare != nil && a.memory.lane == nil && a.size() > maxUsualRequest {
+		unused := int64((memoryPerByte - waitingMemoryPerByte) * a.size())
+		a.memory.bytes -= unused
+		m.reserved.Add(-unused)
 	}
 
 	p := &place{room: w, shares: shares, holding: holding{places: 1, bytes: a.memory.bytes}}
@@ -78,14 +96,6 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) error {
 	release(&a.slot)
 	release(&a.largeBodySlot)
 	a.slot, a.limiter = p, nil
-	return nil
-}
-
-// keepSlot lets the request wait in its slot if that leaves half of the slots to others, and otherwise returns refusal.
-func (a *Admission) keepSlot(refusal error) error {
-	if 2*(a.limiter.InUse()-1) >= a.limiter.Limit() {
-		return refusal
-	}
 	return nil
 }
 

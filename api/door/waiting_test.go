@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,32 +84,48 @@ func TestLargeBodiesWaitWithinBounds(t *testing.T) {
 	}
 }
 
-func TestBatchesBeyondTheirShareOfMemoryKeepTheirSlots(t *testing.T) {
+func TestWaitingBatchesFitAndLeaveRoomForOthers(t *testing.T) {
 	for name, row := range map[string]struct {
-		slots, size, want int
-		spare             int64
+		size, want int
+		spare      int64
 	}{
-		"all fit":                    {slots: 1024, size: 60 << 10, spare: 700 << 20, want: 250},
-		"half of the slots are full": {slots: 100, size: 16 << 10, spare: 100 << 20, want: 139},
-		"the large lane stays free":  {slots: 1024, size: 60 << 10, spare: 100 << 20, want: 51},
+		"small bodies":   {size: 60 << 10, spare: 700 << 20, want: 250},
+		"large bodies":   {size: 150 << 10, spare: 700 << 20, want: 250},
+		"a crowded node": {size: 60 << 10, spare: 100 << 20, want: 93},
 	} {
-		d := New(Config{Concurrency: row.slots, SpareMemory: func() int64 { return row.spare }})
-		waiting := 0
-		for ; waiting < 250; waiting++ {
+		d := New(Config{Concurrency: 1024, SpareMemory: func() int64 { return row.spare }})
+		var all []*Admission
+		batch := func() *Admission {
 			in, err := admit(d, httptest.NewRequest("POST", "/", bytes.NewReader(make([]byte, row.size))))
 			if err != nil {
-				t.Fatalf("%s: beside %d waiting requests: %v", name, waiting, err)
+				t.Fatalf("%s: beside %d waiting requests: %v", name, len(all), err)
 			}
-			if err := in.MoveToWaitingRoom("account", "account/job"); err != nil {
-				if err != errShortOfMemory {
-					t.Errorf("%s: got %v, want a refusal that names memory", name, err)
-				}
-				break
-			}
+			return in
 		}
 
-		if waiting != row.want {
-			t.Errorf("%s: %d batches wait, want %d", name, waiting, row.want)
+		for len(all) < 250 {
+			in := batch()
+			if err := in.MoveToWaitingRoom("account", "account/job"); err != nil {
+				if !strings.Contains(err.Error(), "memory") {
+					t.Errorf("%s: got %v, want a refusal that names memory", name, err)
+				}
+				in.Release()
+				break
+			}
+			all = append(all, in)
+		}
+		if len(all) != row.want {
+			t.Errorf("%s: %d batches wait, want %d", name, len(all), row.want)
+		}
+
+		for range 20 { // of another account
+			all = append(all, batch())
+		}
+		for _, in := range all {
+			in.Release()
+		}
+		if got := d.memory.reserved.Load(); got != 0 {
+			t.Errorf("%s: %d bytes are still reserved, want none", name, got)
 		}
 	}
 }

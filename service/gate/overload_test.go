@@ -133,8 +133,12 @@ func checkOverload(t *testing.T, tr *trial, load float64) {
 	tr.offer(load, burstTime, random)
 	started, delivered := tr.started.Load(), tr.delivered.Load()
 	t.Logf("callers received %d%% of %d jobs", 100*delivered/started, started)
-	if 100*delivered < 75*started {
-		t.Errorf("callers received %d of %d jobs, want at least three quarters", delivered, started)
+	want := int64(80)
+	if tr.callers > 1 { // Each caller loses a job before its order changes.
+		want = 75
+	}
+	if 100*delivered < want*started {
+		t.Errorf("callers received %d of %d jobs, want at least %d%%", delivered, started, want)
 	}
 
 	tr.offer(0.5, retryTime+tr.timeout+settleTime, random) // The calls of the burst go on retrying.
