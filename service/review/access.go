@@ -86,6 +86,7 @@ func listAccess(r *gate.Request, q *kms.ListAccessRequest) (any, error) {
 			break
 		}
 	}
+	v.skip("actions on resources that do not exist yet, such as creating keys")
 	v.skip("keys and roles of other accounts")
 	if len(r.Regions()) > 1 {
 		v.skip("regions other than " + r.Scope.Region)

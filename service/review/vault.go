@@ -81,7 +81,7 @@ func (v *review) vaultRoutes(op *kms.Operation, t *target) (routes []vaultrules.
 			return nil, false
 		}
 		if op == kms.OpEncrypt {
-			v.skip("Vault API writes to secrets of this key whose versions are all destroyed")
+			v.skip("the use of keys by Vault API writes to secrets whose versions are all destroyed")
 		}
 	}
 	return vaultrules.KeyRoutes(op.Action, aliases), true
