@@ -18,8 +18,8 @@ func TestVaultPolicyFile(t *testing.T) {
 		status, _, said := lockstep(t, root.env, rules, strings.Fields(line)...)
 		said = strings.Join(strings.Fields(said), " ")
 		for _, want := range []string{"old/ (KV version 1)", "secret/ (not enabled, so taken for KV version 2)",
-			"only to the Vault API", "translate the file again", "update on pki/issue/shop is left out",
-			"can still allow secret/data/admin"} {
+			"only to the Vault API", "again with 'lockstep policy version create POLICY FILE --set-default'",
+			"update on pki/issue/shop is left out", "can still allow secret/data/admin"} {
 			if status != 0 || !strings.Contains(said, want) {
 				t.Errorf("%s: status %d, want %q: %s", line, status, want, said)
 			}
@@ -66,6 +66,8 @@ func TestVaultPolicyWarnsOfKeysInTheDefaultTransitMount(t *testing.T) {
 		{"+/keys/+ delete;transit/keys/ca read", "+/keys/+ reaches db, release.linux, web."},
 		{"transit/sign/rel* update;transit/sign/ca update", "transit/sign/rel* reaches release.linux."},
 		{"transit/sign/spire-* update", "transit/sign/spire-* can reach"},
+		{"transit/encrypt/* create", "kv.prod"},
+		{"transit/encrypt/app create", ""},
 		{"transit/sign/ca/* update;transit/random/* update;transit/keys list", ""},
 		{"spire/* update;transit/* deny", ""},
 	} {
@@ -83,17 +85,24 @@ func TestVaultPolicyWarnsOfKeysInTheDefaultTransitMount(t *testing.T) {
 	}
 }
 
+func TestReviewOfATransitUserSaysWhatIsNotChecked(t *testing.T) {
+	root := newRoot(t)
+	root.translates(0, "policy create maker", "transit/encrypt/* create")
+	root.does("key create --alias app", "user create shop --policy maker")
+	root.sees("access show user/shop", "such as creating keys", "versions are all destroyed", "!this key")
+}
+
 func TestVaultPolicyLeavesOutANestedMount(t *testing.T) {
 	root := newRoot(t)
 	root.does("secret put prod/app A=1")
 	root.translates(0, "policy create app", "prod/data/* read")
 	root.does("user create shop --policy app")
-	root.gets(0, "mount enable prod/mysql --type kv", "prod/data/mysql/NAME")
+	root.sees("mount enable prod/mysql --type kv", "prod/data/mysql/NAME", "create POLICY FILE --set-default")
 	root.does("secret put prod/mysql/key A=1")
 	root.gets(0, "who-can prod/mysql/key read", "shop")
 
 	said := root.translates(0, "policy version create app --set-default", "prod/data/* read")
-	if want := "read on prod/data/* leaves out the nested mount prod/mysql/"; !strings.Contains(said, want) {
+	if want := "read on prod/data/* does not cover the nested mount prod/mysql/"; !strings.Contains(said, want) {
 		t.Errorf("got %s\nwant %q", said, want)
 	}
 	root.gets(0, "who-can prod/app read", "shop")
@@ -109,7 +118,7 @@ func TestVaultPolicyNamesThePermissionsThatItLacks(t *testing.T) {
 		rules, mentions string
 		want            bool
 	}{
-		{0, "secret/data/* read", "key allow KEY --to decrypt", true},
+		{0, "secret/data/* read", "key allow KEY --user NAME --to decrypt", true},
 		{0, "transit/encrypt/app update", "key allow", false},
 		{1, "auth/approle/role/shop/secret-id update", "iam:CreateSecretID", true},
 		{1, "a/x read;ab/x read;ac/x read;auth/team/ci/role/+/secret-id update", "iam:CreateSecretID", true},

@@ -87,7 +87,7 @@ func nestingWarnings(m *kms.Mount) []string {
 	}
 	return []string{fmt.Sprintf("The secrets of this mount are also at %s/data/%s/NAME, so a policy for %[1]s/data/* "+
 		"can reach them. If you translated a Vault policy for %[1]s/, translate it again with 'lockstep policy "+
-		"version create --set-default', which leaves this mount out.", outer, inner)}
+		"version create POLICY FILE --set-default', which excludes that path.", outer, inner)}
 }
 
 // RiskWarning returns a warning if the next writes under the updated settings destroy versions, and otherwise "".

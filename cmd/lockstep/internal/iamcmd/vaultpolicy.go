@@ -52,7 +52,7 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 	}
 	a.Remark(fmt.Sprintf("The Vault policy was translated for %s. Its permissions apply only to the Vault API, in %s. "+
 		"After you enable or change a mount, translate the file again with 'lockstep policy version create "+
-		"--set-default'.", cmp.Or(strings.Join(mounts, ", "), "auth/token/ or sys/tools/"),
+		"POLICY FILE --set-default'.", cmp.Or(strings.Join(mounts, ", "), "auth/token/ or sys/tools/"),
 		cmp.Or(d.Region, "every region")))
 	for _, remark := range t.Remarks {
 		a.Remark("Warning: " + remark)
@@ -61,8 +61,8 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 		a.warnOfKeyWildcards(ctx, t)
 	}
 	if slices.ContainsFunc(t.Mounts, func(m vaultdraft.Mount) bool { return m.Engine != vaultdraft.Transit }) {
-		a.Remark("Secrets that are encrypted with a key of your own also need 'lockstep key allow KEY --to decrypt' " +
-			"for their readers, and '--to encrypt' for their writers.")
+		a.Remark("Secrets that are encrypted with a key of your own also need 'lockstep key allow KEY --user NAME " +
+			"--to decrypt' for their readers, and '--to encrypt' for their writers. For a role, use '--role NAME'.")
 	}
 
 	overlap := "Attached policies add up. Unlike in Vault, a denial or a more specific path in one does not limit " +
@@ -77,7 +77,7 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 // warnOfKeyWildcards warns that transit/ has all keys with an alias, whereas in Vault it has only its own.
 func (a commands) warnOfKeyWildcards(ctx context.Context, t *vaultdraft.Translation) {
 	const shown = 3
-	reach := "can reach keys of other applications"
+	reach := "can reach key names of other applications"
 	if names := a.keysReached(ctx, t, shown+1); len(names) > shown {
 		reach = "reaches " + strings.Join(names[:shown], ", ") + " and more"
 	} else if len(names) > 0 {
@@ -85,8 +85,9 @@ func (a commands) warnOfKeyWildcards(ctx context.Context, t *vaultdraft.Translat
 	}
 
 	a.Remark(fmt.Sprintf("Warning: transit/ contains every aliased key of the account, whichever API created it. The "+
-		"wildcard in %s %s. To confine the policy, run 'lockstep mount enable PATH --type transit', and use that "+
-		"mount in the policy and the application.", strings.Join(t.KeyWildcards, " or "), reach))
+		"wildcard in %s %s. Creating a key there claims an alias: kv.prod is alias/kv/prod, the key for new secrets "+
+		"in prod/. To confine the policy, run 'lockstep mount enable PATH --type transit', and use that mount in "+
+		"the policy and the application.", strings.Join(t.KeyWildcards, " or "), reach))
 }
 
 // keysReached names up to limit keys that the wildcards of a policy reach. They are only examples, so an error such as

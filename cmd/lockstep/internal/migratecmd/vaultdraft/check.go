@@ -106,8 +106,8 @@ func (d *drafter) check(rules []rule, documents []*Document, found *differences)
 				return false
 			case here == there, r.limits != nil: // Limits have a remark of their own.
 			case len(nested) > 0:
-				found.add(r.written(), "leaves out the nested mount "+nested[0].path+"/, which needs rules for its "+
-					"own paths", q.capability)
+				found.add(r.written(), "does not cover the nested mount "+nested[0].path+"/ as a folder of "+a.Path+
+					"/. Only rules that match the nested mount's own paths apply to it", q.capability)
 			case !found.isCopy(a, a.keyIn(q.path)):
 				found.add(r.written(), whyNarrower(rules, q), q.capability)
 			}
@@ -126,10 +126,28 @@ func whyNarrower(rules []rule, q probe) string {
 }
 
 const (
-	outcomeAlwaysAllowed = "is ALLOWED in Lockstep on the paths that every token may use"
-	outcomeNoEquivalent  = "has no equivalent"
-	outcomeSomeEngines   = "is drafted only for the engines that Lockstep supports"
+	outcomeNoEquivalent = "has no equivalent"
+	outcomeSomeEngines  = "is drafted only for the engines that Lockstep supports"
 )
+
+// openPaths returns the paths of a rule on which every token has a capability.
+func (d *drafter) openPaths(capability string, r rule) (paths []string) {
+	all := slices.Clone(alwaysAllowed)
+	for _, a := range d.areas {
+		all = append(all, a.open...)
+	}
+	for _, open := range all {
+		if open.capability == capability && open.overlaps(r.pattern) {
+			paths = append(paths, open.and(r.pattern).fill("*"))
+		}
+	}
+	return paths
+}
+
+func (d *drafter) outcomeAlwaysAllowed(capability string, r rule) string {
+	return "is ALLOWED in Lockstep only on " + strings.Join(d.openPaths(capability, r), ", ") +
+		", which every token may use"
+}
 
 // checkRule remarks on what no probe shows: the parts of a rule that have no equivalent.
 func (d *drafter) checkRule(r rule, found *differences) {
@@ -143,7 +161,7 @@ func (d *drafter) checkRule(r rule, found *differences) {
 		case !r.allows(c):
 			isOpen := unguarded.overlap(c, r.pattern) || i >= 0 && d.areas[i].singlesOut(d.areas[i].open, c, r)
 			if isOpen && slices.Contains(r.capabilities, "deny") {
-				found.add(r.path, outcomeAlwaysAllowed, c)
+				found.add(r.path, d.outcomeAlwaysAllowed(c, r), c)
 			}
 		case r.limits != nil:
 			found.add(r.path, "is refused in Lockstep, since it has "+strings.Join(r.limits, " and "), c)

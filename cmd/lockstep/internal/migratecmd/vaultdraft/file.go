@@ -70,21 +70,20 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	}
 
 	t, found := drafter{d, d.areas(), nil}, newDifferences()
-	documents := pack(t.statements(rules))
-	if len(documents) > 1 { // Leaving out many nested mounts takes room. The rules for those mounts may still fit.
-		isOuter := func(m Mount) bool { return m.IsImplicit && d.nestedIn(m) != nil }
-		d.Mounts = slices.DeleteFunc(slices.Clone(d.Mounts), isOuter)
-		t.areas = d.areas()
-		documents = pack(t.statements(rules))
-	}
-	if len(documents) > 1 {
-		return nil, errTooLong
-	}
 	for _, r := range rules {
 		t.checkFileRule(r, found)
 	}
+
+	documents := pack(t.statements(rules))
+	if len(documents) > 1 { // Release 7 accepted a file that fits without the outer mounts.
+		result.Remarks = d.dropOuterMounts()
+		t.areas = d.areas()
+		if documents = pack(t.statements(rules)); len(documents) != 1 {
+			return nil, errTooLong
+		}
+	}
 	usable := t.check(rules, documents, found)
-	result.Remarks = found.remarks()
+	result.Remarks = append(result.Remarks, found.remarks()...)
 	if slices.ContainsFunc(rules, grantsSecretIDs) { // A refusal shows only the first remarks.
 		result.Remarks = slices.Insert(result.Remarks, 0, secretIDRemark)
 	}
@@ -108,6 +107,20 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	return result, nil
 }
 
+// dropOuterMounts removes the implicit mounts that contain another mount, and returns a remark on each.
+func (d *Draft) dropOuterMounts() (remarks []string) {
+	d.Mounts = slices.DeleteFunc(slices.Clone(d.Mounts), func(outer Mount) bool {
+		isInside := func(m Mount) bool { return strings.HasPrefix(m.Path, outer.Path+"/") }
+		if !outer.IsImplicit || !slices.ContainsFunc(d.Mounts, isInside) {
+			return false
+		}
+		remarks = append(remarks, "All rules for the mount "+outer.Path+"/ are LEFT OUT, since the policy would be "+
+			"too long. It gives no access to that mount until you split it or shorten it with wildcards.")
+		return true
+	})
+	return remarks
+}
+
 // WildcardReaches reports whether one of the KeyWildcards allows a request to the key with an alias.
 func (t *Translation) WildcardReaches(alias string) bool {
 	mount, name := kms.SplitMountedAlias(alias)
@@ -123,13 +136,12 @@ func (t *Translation) WildcardReaches(alias string) bool {
 
 // keyWildcards returns the paths of the rules that allow something with a wildcard in the name of a key.
 func (a area) keyWildcards(rules []rule) (paths []string) {
-	routes := a.keyRoutes()
 	for _, each := range rules {
 		allowsManyKeys := func(r route) bool {
-			return each.allows(r.capability) && each.pattern.overlaps(r.pattern) &&
+			return a.keyPosition(r) >= 0 && each.allows(r.capability) && each.pattern.overlaps(r.pattern) &&
 				each.pattern.and(r.pattern).segments[a.keyPosition(r)].isPrefix
 		}
-		if each.limits == nil && slices.ContainsFunc(routes, allowsManyKeys) {
+		if each.limits == nil && slices.ContainsFunc(a.guarded, allowsManyKeys) {
 			paths = append(paths, each.path)
 		}
 	}
@@ -231,10 +243,7 @@ func (d *drafter) checkFileRule(r rule, found *differences) {
 			return a.guarded.overlap(c, r.pattern) || (c == "list" && a.guarded.overlap(c, parsePattern(r.path+"/")))
 		})
 	}
-	isOpen := func(c string) bool {
-		return alwaysAllowed.overlap(c, r.pattern) ||
-			slices.ContainsFunc(d.areas, func(a area) bool { return a.open.overlap(c, r.pattern) })
-	}
+	isOpen := func(c string) bool { return d.openPaths(c, r) != nil }
 	denies := slices.Contains(r.capabilities, "deny")
 	concerned := slices.DeleteFunc(slices.Clone(allCapabilities),
 		func(c string) bool { return !denies && !r.allows(c) })
@@ -245,7 +254,7 @@ func (d *drafter) checkFileRule(r rule, found *differences) {
 	}
 	for _, c := range concerned {
 		if (denies || r.limits != nil) && isOpen(c) {
-			own.add(r.path, outcomeAlwaysAllowed, c)
+			own.add(r.path, d.outcomeAlwaysAllowed(c, r), c)
 		}
 	}
 	for at, capabilities := range own.capabilities {

@@ -1,6 +1,7 @@
 package vaultdraft
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,10 +51,11 @@ func TestTranslateFile(t *testing.T) {
 		{"old/a read; secret/shop/* read", "old", "", "read:secret/data/shop/a", "secret/ as KV version 2"},
 		{"secret/* read; secret/admin/* deny", "secret", "", "", "deny on secret/admin/* has NO EFFECT"},
 		{"team/* read; team/kv/data/a deny", "team/kv team", "read:team/data/a read:team/kv/data/b",
-			"read:team/data/kv/a read:team/subkeys/kv/a read:team/kv/data/a", "leaves out the nested mount team/kv/"},
+			"read:team/data/kv/a read:team/subkeys/kv/a read:team/kv/data/a", "team/kv/ as a folder of team/"},
 		{"team/+/* list,update", "team/kv team", "list:team/metadata/ update:team/data/kv update:team/data/kv2/a",
-			"list:team/metadata/kv/ update:team/destroy/kv/a", "leaves out the nested mount team/kv/"},
+			"list:team/metadata/kv/ update:team/destroy/kv/a", "team/kv/ as a folder of team/"},
 		{"team/data/app/* read", "team", "read:team/data/app/a", "read:team/data/kv/a", ""},
+		{"team/kv/data/* read; team/kv/* deny", "team/kv", "", "", "ALLOWED in Lockstep only on team/kv/config, which"},
 		{"old/a read; transit/* deny", "old", "", "", "update on transit/* is ALLOWED"},
 		{"old/a read; sys/leases/* deny", "old", "", "", "update on sys/leases/* is ALLOWED"},
 		{`old/a read; auth/token/create update required_parameters=["ttl"]`, "old", "", "", "create is ALLOWED"},
@@ -102,8 +104,27 @@ func TestFileOmitsAnOuterMountWhoseExceptionsDoNotFit(t *testing.T) {
 	}
 
 	got, err := d.TranslateFile(fileOf("team/* read"))
-	if err != nil || len(got.Mounts) != 201 || !strings.Contains(strings.Join(got.Remarks, ""), "applies only to") {
+	if err != nil || len(got.Mounts) != 201 || !strings.Contains(strings.Join(got.Remarks, ""), "team/ are LEFT OUT") {
 		t.Errorf("got %+v, %v, want a translation for the 201 nested mounts", got, err)
+	}
+}
+
+// Release 7 accepted such a file, because it never translated rules for an outer mount.
+func TestFileSaysThatAnOuterMountIsLeftOutForLength(t *testing.T) {
+	long := fileOf(repeated(91, "prod/data/%s%d read"))
+	for _, engine := range []Engine{KV, Transit} {
+		d := newFileDraft()
+		d.Mounts = []Mount{{Path: "prod/mysql", Engine: engine}}
+		got, err := d.TranslateFile(long + fileOf("other/data/a read"))
+		if err != nil {
+			t.Errorf("%s: got %v, want a translation", engine, err)
+		} else if len(got.Remarks) != 1 || !strings.Contains(got.Remarks[0], "prod/ are LEFT OUT, since the policy") {
+			t.Errorf("%s: got %.300s, want one remark on the length", engine, fmt.Sprint(got.Remarks))
+		}
+
+		if _, err := d.TranslateFile(long); !errors.Is(err, errTooLong) {
+			t.Errorf("%s, with nothing left: got %.300v, want %v", engine, err, errTooLong)
+		}
 	}
 }
 
@@ -137,7 +158,7 @@ func TestFileIsRefused(t *testing.T) {
 		broad + fileOf("old/{{identity.entity.name}} deny"):   "has a template",
 		fileOf(repeated(91, "secret/data/%s%d read")):         "more than one managed policy",
 		fileOf("old/a deny; auth/token/renew-self update"):    "grants nothing",
-		fileOf("team/data/kv/* read"):                         "leaves out the nested mount",
+		fileOf("team/data/kv/* read"):                         "does not cover the nested mount",
 		fileOf("pki/* read,update; database/creds/shop read"): "pki/* is left out",
 		strings.Repeat(`path "a" {`, maxPolicyBrackets+1):     "too large",
 	} {
