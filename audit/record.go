@@ -23,6 +23,7 @@ const (
 	maxDocument  = 24 << 10
 	maxRecord    = 48 << 10
 	maxResources = 2
+	maxMaterials = 1280 // for each element of Record.Materials
 )
 
 // Record is one audited call, or an event of the node or the cluster itself. An empty string is left out of the line
@@ -53,6 +54,7 @@ type Record struct {
 	Door         string // additionalEventData.door: the door that received the call, such as "rest"
 	TraceID      string // additionalEventData.traceId: the call's W3C trace id, 32 hex digits
 	CutOff       bool   // additionalEventData.cutOff: the node was out of contact, and served on its lease
+	Materials    []Pair // further members of additionalEventData, which name key material
 
 	Size int // bytes of the line, without its chain link; set by Log.Append, and 0 if the record was only counted
 }
@@ -257,6 +259,10 @@ func (r *Record) appendAdditional(b []byte, e *encoder) []byte {
 	b = strconv.AppendUint(b, r.Index, 10)
 	b = append(b, '"')
 	b = e.appendField(b, "door", r.Door)
+	for i := range r.Materials {
+		b = append(appendWhole(append(b, ','), r.Materials[i].Key), ':')
+		b = e.appendValue(b, &r.Materials[i], maxMaterials)
+	}
 	if r.CutOff {
 		b = append(b, `,"cutOff":true`...)
 	}

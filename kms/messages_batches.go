@@ -1,7 +1,7 @@
 package kms
 
-// A batch is an alternative request form of Encrypt, Decrypt or GenerateDataKey. It needs the same permissions as that
-// operation, and its audit records have the same event name.
+// A batch is an alternative request form of Encrypt, Decrypt, ReEncrypt or GenerateDataKey. It needs the same
+// permissions as that operation, and its audit records have the same event name.
 type (
 	// EncryptBatchRequest asks for 1 to 500 encryptions under one symmetric key.
 	EncryptBatchRequest struct {
@@ -25,6 +25,13 @@ type (
 	DecryptItem struct {
 		CiphertextBlob    []byte            `json:"ciphertext"`
 		EncryptionContext map[string]string `json:"encryption_context,omitempty"`
+	}
+
+	// ReEncryptBatchRequest asks to re-encrypt 1 to 500 ciphertexts of symmetric keys under the current version of one
+	// symmetric key. Each ciphertext keeps its encryption context.
+	ReEncryptBatchRequest struct {
+		KeyID string        `json:"-" path:"key" is:"required,DestinationKey"`
+		Items []DecryptItem `json:"items" is:"required,Items"`
 	}
 
 	// GenerateDataKeyBatchRequest asks for 1 to 500 data keys under one key.
@@ -53,6 +60,9 @@ type (
 		CiphertextBlob []byte     `json:"ciphertext,omitzero"`
 		KeyID          string     `json:"key_id,omitzero"`
 		Error          *ItemError `json:"error,omitzero"`
+		// KeyVersion is the version of the key that made the returned ciphertext, or that decrypted the item. It is
+		// absent if the key has no versions.
+		KeyVersion int `json:"key_version,omitzero"`
 	}
 
 	// ItemError is the error of one item of a batch. A separate call for the item would have returned the same error.

@@ -24,6 +24,8 @@ type (
 		CiphertextBlob      []byte              `json:"ciphertext"`
 		KeyID               string              `json:"key_id"`
 		EncryptionAlgorithm EncryptionAlgorithm `json:"encryption_algorithm"`
+		// KeyVersion is the version of the key that made the ciphertext. It is absent if the key has no versions.
+		KeyVersion int `json:"key_version,omitzero"`
 	}
 
 	// DecryptRequest asks for the plaintext of a ciphertext. KeyID may be empty for ciphertexts of symmetric keys.
@@ -45,6 +47,8 @@ type (
 		KeyID               string              `json:"key_id"`
 		EncryptionAlgorithm EncryptionAlgorithm `json:"encryption_algorithm"`
 		KeyMaterialID       string              `json:"key_material_id,omitempty"`
+		// KeyVersion is the version of the key that read the ciphertext. It is absent if the key has no versions.
+		KeyVersion int `json:"key_version,omitzero"`
 	}
 
 	// ReEncryptRequest asks for decryption and encryption without the plaintext leaving the node.
@@ -71,6 +75,8 @@ type (
 		DestinationEncryptionAlgorithm EncryptionAlgorithm `json:"destination_encryption_algorithm"`
 		SourceKeyMaterialID            string              `json:"source_key_material_id,omitempty"`
 		DestinationKeyMaterialID       string              `json:"destination_key_material_id,omitempty"`
+		// KeyVersion is the version of the key that made the new ciphertext. It is absent if the key has no versions.
+		KeyVersion int `json:"key_version,omitzero"`
 	}
 
 	// GenerateDataKeyRequest asks for a random data key, either by spec or by length (1-1024 bytes). In the REST API,
@@ -92,6 +98,8 @@ type (
 		CiphertextBlob []byte    `json:"ciphertext"`
 		KeyID          string    `json:"key_id"`
 		KeyMaterialID  string    `json:"key_material_id,omitempty"`
+		// KeyVersion is the version of the key that made the ciphertext. It is absent if the key has no versions.
+		KeyVersion int `json:"key_version,omitzero"`
 	}
 
 	// GenerateDataKeyPairRequest asks for a random key pair whose private key is encrypted under a symmetric key. In
@@ -114,6 +122,8 @@ type (
 		KeyPairSpec              KeySpec   `json:"key_pair_spec" is:"KeyPairSpec"`
 		KeyID                    string    `json:"key_id"`
 		KeyMaterialID            string    `json:"key_material_id,omitempty"`
+		// KeyVersion is the version of the key that made the ciphertext.
+		KeyVersion int `json:"key_version,omitzero"`
 	}
 
 	// GenerateRandomRequest asks for 1-1024 random bytes.

@@ -96,7 +96,7 @@ type (
 		LastUse       *UseEntry  `json:"last_use,omitempty"`
 		RecentCallers []UseEntry `json:"recent_callers,omitempty"` // the key's recent callers, latest first
 
-		// MinDecryptionVersion is the oldest enabled version of the key material. It is set through the Vault API.
+		// MinDecryptionVersion is the oldest version of the key material that decrypts. Earlier ones are retired.
 		MinDecryptionVersion int `json:"min_decryption_version,omitzero"`
 		// RotatedAfterMove says that a key from Vault has a newer version that Vault does not have.
 		RotatedAfterMove bool `json:"rotated_after_move,omitzero"`
@@ -116,6 +116,9 @@ type (
 		CustomKeyStoreID string `json:"custom_key_store_id,omitempty"`
 		// XksKeyID is the id by which that key store's proxy knows the external key.
 		XksKeyID string `json:"xks_key_id,omitempty"`
+
+		// CurrentKeyVersion is the version of a symmetric encryption key that encrypts now. Numbers grow, with gaps.
+		CurrentKeyVersion int `json:"current_key_version,omitzero"`
 	}
 
 	// KeyAnswer is the response of an operation that creates, reads or changes one key.
@@ -169,6 +172,8 @@ type (
 
 		// UsesByDay is the number of uses on each of the last 30 days, oldest first. Days without any use are omitted.
 		UsesByDay []DayUses `json:"uses_by_day,omitempty"`
+		// VersionUsage is present for a symmetric encryption key that has earlier versions.
+		VersionUsage *VersionUsage `json:"version_usage,omitempty"`
 	}
 
 	// GetKeyPolicyAnswer carries the policy document.
@@ -303,6 +308,8 @@ type (
 		ImportState     string          `json:"import_state,omitempty"`
 		ExpirationModel ExpirationModel `json:"expiration_model,omitempty"`
 		ValidTo         *time.Time      `json:"valid_to,omitempty"`
+		// KeyVersion is the number of the version. After a merge, two materials can have the same number.
+		KeyVersion int `json:"key_version,omitzero"`
 	}
 
 	// ListKeyRotationsAnswer is one page of rotations, oldest first.

@@ -51,8 +51,12 @@ type Operation struct {
 }
 
 // For returns the operation against which the given request is authorized. That is usually o. But a request for a data
-// key without its plaintext is authorized as GenerateDataKeyWithoutPlaintext.
+// key without its plaintext is authorized as GenerateDataKeyWithoutPlaintext, and one that retires no version as
+// EnableKey.
 func (o *Operation) For(request any) *Operation {
+	if q, ok := request.(*RetireKeyVersionsRequest); ok && q.retiresNone() {
+		return OpEnableKey
+	}
 	if q, ok := request.(interface{ withoutPlaintext() bool }); ok && o.withoutPlaintext != nil &&
 		q.withoutPlaintext() {
 		return o.withoutPlaintext

@@ -18,7 +18,10 @@ func cryptoActions() []*action {
 				return &kms.EncryptRequest{KeyID: in.KeyID, Plaintext: in.Plaintext, EncryptionContext: in.EncryptionContext,
 					EncryptionAlgorithm: in.EncryptionAlgorithm, GrantTokens: in.GrantTokens, DryRun: in.DryRun}, nil
 			},
-			func(_ *kms.EncryptRequest, a *kms.EncryptAnswer) *encryptOutput { return (*encryptOutput)(a) }),
+			func(_ *kms.EncryptRequest, a *kms.EncryptAnswer) *encryptOutput {
+				return &encryptOutput{CiphertextBlob: a.CiphertextBlob, KeyID: a.KeyID,
+					EncryptionAlgorithm: a.EncryptionAlgorithm}
+			}),
 		bind(kms.OpDecrypt,
 			func(in *decryptInput) (*kms.DecryptRequest, error) {
 				return &kms.DecryptRequest{KeyID: in.KeyID, CiphertextBlob: in.CiphertextBlob, EncryptionContext: in.EncryptionContext,

@@ -94,6 +94,11 @@ func (c *Client) DecryptBatch(ctx context.Context, r *kms.DecryptBatchRequest, o
 	return do[kms.BatchAnswer](ctx, c, c.routes["DecryptBatch"][0], r, opts)
 }
 
+// ReEncryptBatch re-encrypts up to 500 ciphertexts under the given key. Each item succeeds or fails separately.
+func (c *Client) ReEncryptBatch(ctx context.Context, r *kms.ReEncryptBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
+	return do[kms.BatchAnswer](ctx, c, c.routes["ReEncryptBatch"][0], r, opts)
+}
+
 // GenerateDataKeyBatch generates up to 500 data keys. Each item succeeds or fails separately.
 func (c *Client) GenerateDataKeyBatch(ctx context.Context, r *kms.GenerateDataKeyBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
 	return do[kms.BatchAnswer](ctx, c, c.routes["GenerateDataKeyBatch"][0], r, opts)
@@ -282,6 +287,11 @@ func (c *Client) GetKeyRotationStatus(ctx context.Context, r *kms.KeyRequest, op
 // ListKeyRotations returns one page of a key's rotations.
 func (c *Client) ListKeyRotations(ctx context.Context, r *kms.ListKeyRotationsRequest, opts ...Option) (*kms.ListKeyRotationsAnswer, error) {
 	return do[kms.ListKeyRotationsAnswer](ctx, c, c.routes["ListKeyRotations"][0], r, opts)
+}
+
+// RetireKeyVersions stops the earlier versions of a key from decrypting, or undoes that. Nothing is destroyed.
+func (c *Client) RetireKeyVersions(ctx context.Context, r *kms.RetireKeyVersionsRequest, opts ...Option) (*kms.KeyAnswer, error) {
+	return do[kms.KeyAnswer](ctx, c, c.routes["RetireKeyVersions"][0], r, opts)
 }
 
 // GetParametersForImport returns a wrapping key and an import token for importing key material.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/go-json-experiment/json"
@@ -56,18 +57,21 @@ func encode(buf []byte, result *gate.Result) ([]byte, error) {
 // nil for any other response, and for text that needs escaping.
 func encodeCrypto(buf []byte, answer any) []byte {
 	o := jsonWriter{b: buf}
+	version := 0
 	switch a := answer.(type) {
 	case *kms.EncryptAnswer:
 		o.begin(len(a.CiphertextBlob))
 		o.bytes(`{"ciphertext":"`, a.CiphertextBlob)
 		o.text(`","key_id":"`, a.KeyID)
 		o.text(`","encryption_algorithm":"`, string(a.EncryptionAlgorithm))
+		version = a.KeyVersion
 	case *kms.DecryptAnswer:
 		o.begin(len(a.Plaintext))
 		o.bytes(`{"plaintext":"`, a.Plaintext)
 		o.text(`","key_id":"`, a.KeyID)
 		o.text(`","encryption_algorithm":"`, string(a.EncryptionAlgorithm))
 		o.optionalText(`","key_material_id":"`, a.KeyMaterialID)
+		version = a.KeyVersion
 	case *kms.GenerateDataKeyAnswer:
 		o.begin(len(a.Plaintext) + len(a.CiphertextBlob))
 		if len(a.Plaintext) > 0 {
@@ -78,12 +82,15 @@ func encodeCrypto(buf []byte, answer any) []byte {
 		}
 		o.text(`","key_id":"`, a.KeyID)
 		o.optionalText(`","key_material_id":"`, a.KeyMaterialID)
+		version = a.KeyVersion
 	case *kms.BatchAnswer:
 		return o.batch(a.Results)
 	default:
 		return nil
 	}
-	return o.end(`"}`)
+
+	o.keyVersion(version)
+	return o.end(`}`)
 }
 
 // batch renders a batch in which every item succeeded. It returns nil for any other batch.
@@ -93,7 +100,8 @@ func (o *jsonWriter) batch(results []kms.BatchResult) []byte {
 		if r.Error != nil || r.KeyID == "" {
 			return nil
 		}
-		size += len(r.Plaintext) + len(r.CiphertextBlob) + len(r.KeyID) + len(`{"plaintext":"","ciphertext":"","key_id":""},`)
+		size += len(r.Plaintext) + len(r.CiphertextBlob) + len(r.KeyID) +
+			len(`{"plaintext":"","ciphertext":"","key_id":"","key_version":4294967295},`)
 	}
 	o.begin(size)
 	o.b = append(o.b, `{"results":[`...)
@@ -108,7 +116,8 @@ func (o *jsonWriter) batch(results []kms.BatchResult) []byte {
 			o.b = append(o.b, `",`...)
 		}
 		o.text(`"key_id":"`, r.KeyID)
-		o.b = append(o.b, `"},`...)
+		o.keyVersion(r.KeyVersion)
+		o.b = append(o.b, `},`...)
 	}
 	o.b = bytes.TrimSuffix(o.b, []byte(","))
 	return o.end(`]}`)
@@ -122,7 +131,7 @@ type jsonWriter struct {
 }
 
 // begin makes room for a response with the given number of bytes of binary data.
-func (o *jsonWriter) begin(blobs int) { o.b = slices.Grow(o.b, 384+blobs*4/3) }
+func (o *jsonWriter) begin(blobs int) { o.b = slices.Grow(o.b, 416+blobs*4/3) }
 
 func (o *jsonWriter) end(with string) []byte {
 	if o.needsEscaping {
@@ -144,6 +153,14 @@ func (o *jsonWriter) text(before, value string) {
 		}
 	}
 	o.b = append(append(o.b, before...), value...)
+}
+
+// keyVersion closes the last string of an object, and adds the key's version if there is one.
+func (o *jsonWriter) keyVersion(version int) {
+	o.b = append(o.b, '"')
+	if version != 0 {
+		o.b = strconv.AppendInt(append(o.b, `,"key_version":`...), int64(version), 10)
+	}
 }
 
 func (o *jsonWriter) optionalText(before, value string) {

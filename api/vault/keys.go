@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/keys"
 )
 
@@ -226,12 +225,9 @@ func fromCeph(r *request, k *keys.TransitKey) bool {
 		r.flag("deletion_allowed") && k.Derived && typeOf(k).name == kms.VaultChaCha
 }
 
-// rotateKey rotates a key and waits up to two seconds for all members to see the new version. Clients usually
-// re-encrypt (rewrap) their data next, and a lagging node would encrypt it with the old version.
 func rotateKey(r *request) (*response, error) {
-	everywhere := func(c *gate.Call) { c.Wait = gate.WaitPresent } // A site that is away is not awaited.
 	q := &keys.TransitRotateRequest{KeyID: r.alias()}
-	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, q, everywhere); err != nil {
+	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, q); err != nil {
 		return nil, keyError(err)
 	}
 	return r.changedKeyResponse(), nil

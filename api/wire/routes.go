@@ -87,6 +87,8 @@ func batchRoutes() []Route {
 			"Encrypts up to 500 plaintexts. Each item succeeds or fails separately."),
 		batchRoute[kms.DecryptBatchRequest](kms.OpDecrypt, "/v1/decrypt-batch",
 			"Decrypts up to 500 ciphertexts. Each item succeeds or fails separately."),
+		batchRoute[kms.ReEncryptBatchRequest](kms.OpReEncrypt, "/v1/keys/{key}/re-encrypt-batch",
+			"Re-encrypts up to 500 ciphertexts under the given key. Each item succeeds or fails separately."),
 		batchRoute[kms.GenerateDataKeyBatchRequest](kms.OpGenerateDataKey, "/v1/keys/{key}/generate-data-key-batch",
 			"Generates up to 500 data keys. Each item succeeds or fails separately."),
 	}
@@ -134,6 +136,7 @@ func keyRoutes() []Route {
 			"Returns the rotation settings of a key."),
 		opRoute(kms.OpListKeyRotations, "GET", "/v1/keys/{key}/list-key-rotations",
 			"Lists a key's rotations, or all versions of its material.", "Returns one page of a key's rotations."),
+		retireRoute(),
 
 		opRoute(kms.OpGetParametersForImport, "POST", "/v1/keys/{key}/get-parameters-for-import",
 			"Returns a wrapping key and an import token for importing key material."),
@@ -372,6 +375,14 @@ func opRoute(op *kms.Operation, method, path, summary string, doc ...string) Rou
 func batchRoute[Request any](op *kms.Operation, path, summary string) Route {
 	r := opRoute(op, "POST", path, summary)
 	r.Name, r.Request, r.Answer = op.Name+"Batch", reflect.TypeFor[Request](), reflect.TypeFor[kms.BatchAnswer]()
+	return r
+}
+
+// retireRoute returns the route that disables some versions of a key, and not the whole key.
+func retireRoute() Route {
+	r := opRoute(kms.OpDisableKey, "POST", "/v1/keys/{key}/retire-versions",
+		"Stops the earlier versions of a key from decrypting, or undoes that. Nothing is destroyed.")
+	r.Name, r.Request = "RetireKeyVersions", reflect.TypeFor[kms.RetireKeyVersionsRequest]()
 	return r
 }
 

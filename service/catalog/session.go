@@ -26,6 +26,7 @@ type session struct {
 	barrier   *seal.Barrier
 	partition string
 	log       *slog.Logger
+	began     time.Time
 	view      atomic.Pointer[View] // set before the session is published, never nil again
 
 	closed        atomic.Bool   // no new Pins are granted
@@ -58,7 +59,8 @@ const maxSigningKeys = 16384
 
 func newSession(b *seal.Barrier, partition string, log *slog.Logger) *session {
 	s := &session{barrier: b, partition: partition, log: log, drained: make(chan struct{}, 1),
-		handlesByRecord: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys)}
+		handlesByRecord: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys),
+		began: time.Now()}
 	s.caches.followMemoryLimit()
 	return s
 }

@@ -30,20 +30,26 @@ type useTracker struct {
 	operations map[string]*kms.KeyUse // guarded by mu: the last use by operation
 	callers    map[string]*kms.KeyUse // guarded by mu: the last use by principal, at most maxTrackedCallers
 	dirty      bool                   // guarded by mu: the key was used since DrainUse last returned it
+
+	decryptions []Decryption // guarded by mu; never stored
 }
 
 // useSeed stops callers from choosing names that collide in useTracker.recent. It is never modified.
 var useSeed = maphash.MakeSeed()
 
+// tracker returns the key's useTracker, which it creates at the first use.
+func (k *Key) tracker() *useTracker {
+	if k.handles.use.Load() == nil {
+		k.handles.use.CompareAndSwap(nil, &useTracker{operations: map[string]*kms.KeyUse{},
+			callers: map[string]*kms.KeyUse{}})
+	}
+	return k.handles.use.Load()
+}
+
 // NoteUse records a successful use of the key. If the same caller performed the same operation within the last second,
 // NoteUse only increments the day's count, which is very cheap.
 func (k *Key) NoteUse(operation string, at int64, principalARN, requestID string, eventID [16]byte) {
-	u := k.handles.use.Load()
-	if u == nil {
-		k.handles.use.CompareAndSwap(nil, &useTracker{operations: map[string]*kms.KeyUse{},
-			callers: map[string]*kms.KeyUse{}})
-		u = k.handles.use.Load()
-	}
+	u := k.tracker()
 	u.days.add(kms.DayOf(at))
 	place := (maphash.String(useSeed, principalARN) ^ maphash.String(useSeed, operation)) % uint64(len(u.recent))
 	for i := range uint64(2) { // Two slots keep a colliding pair of uses from evicting each other.

@@ -24,6 +24,8 @@ func batchHandlers(all map[*kms.Operation]*gate.Handler) {
 	})
 	all[kms.OpEncrypt].AddAlternate(gate.Read(nil, encryptBatch, gate.Itemized, symmetric))
 	all[kms.OpDecrypt].AddAlternate(gate.Read(nil, decryptBatch, gate.Itemized, symmetric))
+	all[kms.OpReEncrypt].AddAlternate(gate.Read(nil, reEncryptBatch, gate.Itemized,
+		gate.RequestConditions(reEncryptConditions)))
 	all[kms.OpGenerateDataKey].AddAlternate(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
 	all[kms.OpGenerateDataKeyWithoutPlaintext].AddAlternate(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
 }
@@ -31,11 +33,10 @@ func batchHandlers(all map[*kms.Operation]*gate.Handler) {
 func encryptBatch(r *gate.Request, q *kms.EncryptBatchRequest) (any, error) {
 	return serveBatch(r, q.Items, func(b *batch, item *kms.EncryptItem, out *kms.BatchResult) (*itemGroup, error) {
 		p := b.groupForRequestKey(item.EncryptionContext, checkPlaintext(r, len(item.Plaintext)))
-		err := p.refusal
-		if err == nil {
-			out.CiphertextBlob, err = encryptWithKey(r, p.key, kms.AlgorithmSymmetricDefault, p.context, item.Plaintext)
+		if p.refusal != nil {
+			return p, p.refusal
 		}
-		return p, err
+		return p, p.encrypt(r, item.Plaintext, out)
 	})
 }
 
@@ -47,12 +48,12 @@ func dataKeyBatch(r *gate.Request, q *kms.GenerateDataKeyBatchRequest) (any, err
 		}
 		plaintext := make([]byte, dataKeyLength(item.KeySpec, item.NumberOfBytes))
 		rand.Read(plaintext) // rand.Read never returns an error; it crashes the process instead.
-		ciphertext, err := encryptWithKey(r, p.key, kms.AlgorithmSymmetricDefault, p.context, plaintext)
+		err := p.encrypt(r, plaintext, out)
 		if err != nil || r.Op == kms.OpGenerateDataKeyWithoutPlaintext {
 			secret.Wipe(plaintext)
 			plaintext = nil
 		}
-		out.Plaintext, out.CiphertextBlob = plaintext, ciphertext
+		out.Plaintext = plaintext
 		return p, err
 	})
 }
@@ -73,16 +74,78 @@ func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
 	return serveBatch(r, q.Items, func(b *batch, item *kms.DecryptItem, out *kms.BatchResult) (*itemGroup, error) {
 		s := decryptSource(&kms.DecryptRequest{CiphertextBlob: item.CiphertextBlob, EncryptionContext: item.EncryptionContext})
 		header, _ := material.ParseHeader(s.ciphertext) // checkDecryptInput rejects a ciphertext without a header.
-		p := b.group(header.KeyID, s.context, checkDecryptInput(r, s), func() (*catalog.Key, error) {
+		p := b.group(header.KeyID, s.context, checkDecryptInput(r, s), func(*itemGroup) (*catalog.Key, error) {
 			return sourceKey(r, s)
 		})
 		p.keyUnknown = p.resource.ARN == ""
-		err := p.refusal
+		if p.refusal != nil {
+			return p, p.refusal
+		}
+
+		plaintext, m, err := decryptWithKey(r, p.key, s)
 		if err == nil {
-			out.Plaintext, _, err = decryptWithKey(r, p.key, s)
+			out.Plaintext, out.KeyVersion = plaintext, keyVersion(p.key, m)
 		}
 		return p, err
 	})
+}
+
+func reEncryptBatch(r *gate.Request, q *kms.ReEncryptBatchRequest) (any, error) {
+	return serveBatch(r, q.Items, func(b *batch, item *kms.DecryptItem, out *kms.BatchResult) (*itemGroup, error) {
+		s := reEncryptSource(&kms.ReEncryptRequest{CiphertextBlob: item.CiphertextBlob,
+			SourceEncryptionContext: item.EncryptionContext})
+		if s.isVaultText() { // It does not name its key.
+			s.key = q.KeyID
+		}
+
+		header, _ := material.ParseHeader(s.ciphertext) // checkDecryptInput rejects a ciphertext without a header.
+		p := b.group(header.KeyID, s.context, checkDecryptInput(r, s), func(p *itemGroup) (*catalog.Key, error) {
+			return p.allowReEncrypt(r, s)
+		})
+		p.keyUnknown = p.sourceResource.ARN == ""
+		if p.refusal != nil {
+			return p, p.refusal
+		}
+
+		if s.key != "" { // Decrypting it may consult the policies again.
+			r.SetItem(s.asReEncrypt())
+		}
+		plaintext, _, err := decryptWithKey(r, p.source, s)
+		defer secret.Wipe(plaintext)
+		if err == nil {
+			err = checkReEncryptSize(r, len(plaintext))
+		}
+		if err != nil {
+			return p, err
+		}
+		return p, p.encrypt(r, plaintext, out)
+	})
+}
+
+// asReEncrypt returns the single request whose condition keys apply to an item of a batch.
+func (s decryptInput) asReEncrypt() *kms.ReEncryptRequest {
+	return &kms.ReEncryptRequest{CiphertextBlob: s.ciphertext, SourceKeyID: s.key}
+}
+
+// allowReEncrypt authorizes both keys of a re-encryption. It sets the group's source, and returns the destination.
+func (p *itemGroup) allowReEncrypt(r *gate.Request, s decryptInput) (_ *catalog.Key, err error) {
+	r.SetItem(s.asReEncrypt())
+	p.source, err = sourceKey(r, s)
+	p.sourceResource = r.TakeResource()
+	if err != nil {
+		return nil, err
+	}
+
+	return keyForEncryption(r, r.Op.Action, kms.AlgorithmSymmetricDefault, s.context)
+}
+
+// encrypt puts the ciphertext of an allowed item into its result.
+func (p *itemGroup) encrypt(r *gate.Request, plaintext []byte, out *kms.BatchResult) error {
+	ciphertext, err := encryptWithKey(r, p.key, kms.AlgorithmSymmetricDefault, p.context, plaintext)
+	if err == nil {
+		out.CiphertextBlob, out.KeyVersion = ciphertext, keyVersion(p.key, p.key.Current())
+	}
+	return err
 }
 
 // batch holds the authorization decisions for the items of one batch request.
@@ -110,6 +173,9 @@ type itemGroup struct {
 	refusal    error
 	malformed  bool // The item itself is invalid, whatever keys and policies exist.
 	keyUnknown bool // The ciphertexts' key does not exist, or its existence is hidden from the caller.
+
+	source         *catalog.Key // only for a re-encryption
+	sourceResource audit.Resource
 
 	details []audit.Pair // further members of the group's entry in the audit record
 
@@ -163,7 +229,7 @@ func (p *itemGroup) countFailure(e *kms.Error) {
 
 // groupForRequestKey returns the item group for the key named in the request and the given context.
 func (b *batch) groupForRequestKey(context map[string]string, malformed error) *itemGroup {
-	return b.group([16]byte{}, context, malformed, func() (*catalog.Key, error) {
+	return b.group([16]byte{}, context, malformed, func(*itemGroup) (*catalog.Key, error) {
 		return keyForEncryption(b.r, b.r.Op.Action, kms.AlgorithmSymmetricDefault, context)
 	})
 }
@@ -171,7 +237,7 @@ func (b *batch) groupForRequestKey(context map[string]string, malformed error) *
 // group returns the item group for a key and an encryption context. It calls decide the first time that it sees the
 // pair. A malformed item gets its own group, without an authorization decision.
 func (b *batch) group(key [16]byte, context map[string]string, malformed error,
-	decide func() (*catalog.Key, error)) *itemGroup {
+	decide func(*itemGroup) (*catalog.Key, error)) *itemGroup {
 	canonical, err := material.AppendContext(b.context[:0], context)
 	if b.context = canonical; err != nil {
 		context = nil // The context is too long for an audit record.
@@ -192,9 +258,10 @@ func (b *batch) group(key [16]byte, context map[string]string, malformed error,
 	}
 	if first := b.allowedForAnyContext[key]; first != nil {
 		p.key, p.resource = first.key, first.resource
+		p.source, p.sourceResource = first.source, first.sourceResource
 		return p
 	}
-	contextual := b.r.DependsOnContext(func() { p.key, p.refusal = decide() })
+	contextual := b.r.DependsOnContext(func() { p.key, p.refusal = decide(p) })
 	p.resource = b.r.TakeResource()
 	if p.refusal == nil && !contextual {
 		b.allowedForAnyContext[key] = p
@@ -208,6 +275,7 @@ func (b *batch) group(key [16]byte, context map[string]string, malformed error,
 func auditParts(r *gate.Request, groups []*itemGroup) (parts []gate.Part) {
 	type subject struct {
 		audit.Resource
+		source audit.Resource
 		denied bool
 	}
 	var own audit.Resource
@@ -219,7 +287,7 @@ func auditParts(r *gate.Request, groups []*itemGroup) (parts []gate.Part) {
 	var subjects []subject
 	of := map[subject][]*itemGroup{}
 	for _, p := range groups {
-		s := subject{p.resource, kms.CodeOf(p.failure) == kms.CodeAccessDenied}
+		s := subject{p.resource, p.sourceResource, kms.CodeOf(p.failure) == kms.CodeAccessDenied}
 		if s.ARN == "" && !s.denied {
 			s.Resource = own
 		}
@@ -240,11 +308,11 @@ func auditParts(r *gate.Request, groups []*itemGroup) (parts []gate.Part) {
 }
 
 func newAuditPart(resource audit.Resource, pairings []*itemGroup, contexts audit.Pair) gate.Part {
-	part, items := gate.Part{Resource: resource}, 0
+	part, items := gate.Part{Resource: resource, Source: pairings[0].sourceResource}, 0
 	for _, p := range pairings {
 		items += p.itemCount
 		if part.Served += p.servedCount; p.servedCount > 0 {
-			part.Key = p.key
+			part.Key, part.SourceKey = p.key, p.source
 		}
 	}
 	if part.Served == 0 {

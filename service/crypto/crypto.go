@@ -138,57 +138,6 @@ func isSlow(k *catalog.Key) bool {
 	return k.Spec != kms.SymmetricDefault && k.Usage != kms.GenerateVerifyMac
 }
 
-// currentMaterial returns the decrypted material that AWS's operations use for a key that passed checkUsable. Only the
-// Vault door sees the rotations of a key that is not symmetric.
-func currentMaterial(r *gate.Request, k *catalog.Key) (*material.Key, error) {
-	if k.Spec == kms.SymmetricDefault {
-		if err := keys.CheckArrived(r, k); err != nil {
-			return nil, err
-		}
-		return r.View.Material(k, k.Current().Version)
-	}
-	version := k.PinnedVersion()
-	if _, ok := k.MaterialVersion(version); !ok || int(version) < k.MinDecryption {
-		return nil, kms.Errorf(kms.CodeKeyDisabled, "Version %d of %s is missing or below the key's "+
-			"min_decryption_version. Newer versions of this key are available only through the Vault API.",
-			version, k.ARN)
-	}
-	return r.View.Material(k, version)
-}
-
-// materialOfVersion returns the decrypted material of one version of k. If k has no such version, it returns the error
-// for an invalid ciphertext, because the version number may have been read from a ciphertext.
-func materialOfVersion(r *gate.Request, k *catalog.Key, version uint32) (*material.Key, error) {
-	if _, ok := k.MaterialVersion(version); !ok {
-		return nil, errInvalidCiphertext()
-	}
-	if int(version) < k.MinDecryption {
-		return nil, errVersionTooOld(k)
-	}
-	return r.View.Material(k, version)
-}
-
-// decryptVersion decrypts a ciphertext. It calls the function open with the material of one version of k. If k has no
-// such version, it returns the error for an invalid ciphertext.
-func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*material.Key) ([]byte, error)) (
-	[]byte, kms.Material, error) {
-	if int(version) < k.MinDecryption {
-		if m, has := k.DecryptingMaterial(version); has {
-			return nil, m, errVersionTooOld(k)
-		}
-	}
-	plaintext, m, err := r.View.DecryptAt(r.LogNow, k, version, open)
-	if errors.Is(err, catalog.ErrNotFound) {
-		err = errInvalidCiphertext()
-	}
-	return plaintext, m, err
-}
-
-func errVersionTooOld(k *catalog.Key) error {
-	return kms.Errorf(kms.CodeKeyDisabled, "The ciphertext or signature version is disallowed by policy (too old): "+
-		"the key's min_decryption_version is %d.", k.MinDecryption).WithCause(ErrTooOld)
-}
-
 // errInvalidCiphertext returns the error that is used for every ciphertext that fails to decrypt.
 func errInvalidCiphertext() error {
 	_, err := material.ParseHeader(nil)
@@ -264,14 +213,6 @@ func decryptWithKey(r *gate.Request, k *catalog.Key, s decryptInput) ([]byte, km
 	})
 }
 
-// materialID returns the material id for a response. Only symmetric keys have one.
-func materialID(k *catalog.Key, m kms.Material) string {
-	if k.Spec == kms.SymmetricDefault {
-		return m.ID
-	}
-	return ""
-}
-
 // keyForEncryption returns the request's key, after checking that the caller may encrypt with it and that it is usable.
 // The key of an alias/aws/NAME alias is normally created on first use. Such keys are symmetric, so a request for
 // another algorithm does not create one.
@@ -327,7 +268,8 @@ func encrypt(r *gate.Request, q *kms.EncryptRequest) (any, error) {
 	if q.DryRun {
 		return nil, gate.ErrDryRun()
 	}
-	return &kms.EncryptAnswer{CiphertextBlob: ciphertext, KeyID: k.ARN, EncryptionAlgorithm: a}, nil
+	return &kms.EncryptAnswer{CiphertextBlob: ciphertext, KeyID: k.ARN, EncryptionAlgorithm: a,
+		KeyVersion: keyVersion(k, k.Current())}, nil
 }
 
 // decryptInput is a ciphertext together with the request's parameters for decrypting it.
@@ -454,7 +396,7 @@ func decrypt(r *gate.Request, q *kms.DecryptRequest) (any, error) {
 		return nil, gate.ErrDryRun()
 	}
 	return &kms.DecryptAnswer{Plaintext: plaintext, KeyID: k.ARN, EncryptionAlgorithm: s.algorithm,
-		KeyMaterialID: materialID(k, m)}, nil
+		KeyMaterialID: materialID(k, m), KeyVersion: keyVersion(k, m)}, nil
 }
 
 func checkReEncrypt(r *gate.Request, q *kms.ReEncryptRequest) error {
@@ -501,6 +443,7 @@ func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
 		CiphertextBlob: ciphertext, KeyID: to.ARN, SourceKeyID: from.ARN,
 		SourceEncryptionAlgorithm: s.algorithm, DestinationEncryptionAlgorithm: a,
 		SourceKeyMaterialID: materialID(from, m), DestinationKeyMaterialID: materialID(to, to.Current()),
+		KeyVersion: keyVersion(to, to.Current()),
 	}, nil
 }
 

@@ -84,7 +84,8 @@ func generateDataKey(r *gate.Request, q *kms.GenerateDataKeyRequest) (any, error
 	if err != nil {
 		return nil, err
 	}
-	return &kms.GenerateDataKeyAnswer{Plaintext: plaintext, CiphertextBlob: ciphertext, KeyID: k.ARN, KeyMaterialID: k.Current().ID}, nil
+	return &kms.GenerateDataKeyAnswer{Plaintext: plaintext, CiphertextBlob: ciphertext, KeyID: k.ARN,
+		KeyMaterialID: k.Current().ID, KeyVersion: keyVersion(k, k.Current())}, nil
 }
 
 func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (any, error) {
@@ -117,5 +118,6 @@ func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (an
 		return nil, err
 	}
 	return &kms.GenerateDataKeyPairAnswer{PrivateKeyPlaintext: kms.Sensitive(pair.Private), PrivateKeyCiphertextBlob: sealed,
-		PublicKey: pair.Public, KeyPairSpec: q.KeyPairSpec, KeyID: k.ARN, KeyMaterialID: k.Current().ID}, nil
+		PublicKey: pair.Public, KeyPairSpec: q.KeyPairSpec, KeyID: k.ARN, KeyMaterialID: k.Current().ID,
+		KeyVersion: keyVersion(k, k.Current())}, nil
 }

@@ -244,6 +244,9 @@ func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, *mater
 		return 0, nil, kms.Errorf(kms.CodeValidation, "Version %d is below the key's min_encryption_version, %d.",
 			version, k.MinEncryption)
 	}
+	if version < k.MinDecryption {
+		return 0, nil, errVersionTooOld(k)
+	}
 	m, err := materialOfVersion(r, k, uint32(version))
 	return uint32(version), m, err
 }

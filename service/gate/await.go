@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -9,7 +10,7 @@ import (
 // it waits. It notes in result which members and sites may still serve without the change.
 func (r *Request) awaitMembers(ctx context.Context, result *Result) {
 	var limit time.Duration
-	switch r.Call.Wait {
+	switch cmp.Or(r.Call.Wait, r.handler.wait) {
 	case WaitNone:
 		return
 	case WaitDefault:

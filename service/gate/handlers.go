@@ -72,6 +72,8 @@ type Handler struct {
 	itemized    bool // see Itemized
 	countsUse   bool // see CountsUse
 	recovers    bool // see Recovers
+
+	wait WaitMode // see Awaited
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
 	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
@@ -109,6 +111,10 @@ func Urgent(u *Handler) { u.urgent = true }
 // The gate catches up with the leader before it serves such an operation, even if Call.AllowStale is set. Only a node
 // that is cut off does not; see Request.ValidUntil.
 func Lasting(u *Handler) { u.lasting = true }
+
+// Awaited marks a change that revokes nothing, but that callers expect on every node once it has succeeded. Its default
+// is WaitPresent.
+func Awaited(u *Handler) { u.wait = WaitPresent }
 
 // WhileCutOff marks an operation that a node serves on its lease if it has a site and cannot reach the leader.
 func WhileCutOff(u *Handler) { u.whileCutOff = true }

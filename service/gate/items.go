@@ -39,13 +39,16 @@ func (r *Request) ItemOutcome(err error) (outcome, end error) {
 func (r *Request) NeedsConfirming(err error) bool { return !r.confirmed && kms.IsRefusal(err) }
 
 // Part describes one audit record of a batch call. Each record covers a single key, so that the key's owner can find
-// the record but learns nothing about the other keys.
+// the record but learns nothing about the other keys. A re-encryption's record also has its source key.
 type Part struct {
 	Resource   audit.Resource // zero if no key was found
 	Parameters []audit.Pair   // appended to the call's parameters
 	Err        error          // set if none of the part's items was served
 	Key        *catalog.Key   // the key that served the items
 	Served     int            // number of items served
+
+	Source    audit.Resource // set only for a re-encryption whose source key was found
+	SourceKey *catalog.Key   // the key that decrypted the items of a re-encryption
 
 	eventID [16]byte
 }
@@ -64,6 +67,9 @@ func (r *Request) TakeResource() (last audit.Resource) {
 // parts replace any keys that NoteKeyUsed has recorded as used.
 func (r *Request) SetParts(parts []Part) { r.parts, r.usedKeyCount = parts, 0 }
 
+// SetItem makes the policies read their condition keys from message, which describes the current item of a batch.
+func (r *Request) SetItem(message any) { r.item = message }
+
 // DependsOnContext calls decide, and reports whether a policy or a grant asked for the encryption context meanwhile.
 func (r *Request) DependsOnContext(decide func()) bool {
 	r.sawContext = false
@@ -78,9 +84,13 @@ func (r *Request) auditParts(call audit.Record) error {
 		rec := &records[i]
 		*rec = call
 		rec.Parameters = slices.Concat(call.Parameters, p.Parameters)
-		if p.Resource.ARN != "" {
-			rec.Resources = []audit.Resource{p.Resource}
+		found := slices.DeleteFunc([]audit.Resource{p.Source, p.Resource}, func(a audit.Resource) bool {
+			return a.ARN == ""
+		})
+		if len(found) > 0 {
+			rec.Resources = found
 		}
+		rec.Materials = r.appendMaterials(nil, &p)
 		if e := kms.AsError(p.Err); e != nil {
 			rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
 		}

@@ -24,6 +24,10 @@ type recorded struct {
 	eventID       [16]byte          // event id of the audit record
 	included      includedOperation // set by NoteIncluded
 	intents       []*audit.Record   // the events that await their outcome: the call, then any included operation
+
+	materials     []usedMaterial  // see NoteMaterial
+	materialBuf   [2]usedMaterial // initial storage for materials
+	materialPairs [2]audit.Pair   // storage for their fields in the audit record
 }
 
 // includedOperation is a second operation that a call's change carries out.
@@ -74,6 +78,9 @@ func (r *Request) audit(answer any, err error) error {
 		r.attributeRefusal(&rec, err)
 	} else {
 		rec.Response = r.responseElements(answer)
+	}
+	if err == nil && len(r.materials) > 0 && len(r.parts) == 0 {
+		rec.Materials = r.appendMaterials(r.materialPairs[:0], nil)
 	}
 	if len(r.intents) > 0 {
 		return r.concludeIntents(rec)
@@ -314,7 +321,11 @@ func (r *Request) noteUse() {
 		if p.Served > 0 {
 			p.Key.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, p.eventID)
 		}
+		if p.Served > 0 && p.SourceKey != nil {
+			p.SourceKey.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, p.eventID)
+		}
 	}
+	r.noteDecryptions(at)
 }
 
 // observe tells the observer how the call ended.
@@ -324,6 +335,9 @@ func (r *Request) observe(err error) {
 		for _, p := range r.parts {
 			for range p.Served {
 				r.gate.Observer.Used(r.Op, p.Key.Spec, p.Key.ID)
+				if p.SourceKey != nil {
+					r.gate.Observer.Used(r.Op, p.SourceKey.Spec, p.SourceKey.ID)
+				}
 			}
 		}
 		for _, k := range r.used[:r.usedKeyCount] {

@@ -179,6 +179,7 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	r.workLeft, r.loopWorkSpent = policy.MaxWork, 0
 	r.resourceCount, r.usedKeyCount, r.pendingDeletion, r.parts = 0, 0, nil, nil
 	r.item, r.included = nil, includedOperation{}
+	r.materials = r.materialBuf[:0]
 	if err := r.authenticate(); err != nil {
 		return nil, err
 	}

@@ -43,6 +43,7 @@ func Bind(t *gate.Table) {
 	transitHandlers(t.Handlers)
 	t.Irreplaceable(activateAnswered, kms.OpCreateKey, kms.OpRotateKeyOnDemand, kms.OpImportKeyMaterial)
 	t.Irreplaceable(nil, kms.OpReplicateKey)
+	bindRetirement(t)
 	t.QuestionHandlers[questionUsage] = gate.NewQuestionHandler(answerUsage)
 	t.QuestionHandlers[questionLastUses] = gate.NewQuestionHandler(answerLastUses)
 }
@@ -162,7 +163,7 @@ func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 	if k.External != nil {
 		m.CustomKeyStoreID, m.XksKeyID = k.External.Store, k.External.ID
 	} else if k.Spec == kms.SymmetricDefault {
-		m.CurrentKeyMaterialID = k.Current().ID
+		m.CurrentKeyMaterialID, m.CurrentKeyVersion = k.Current().ID, int(k.Current().Version)
 	}
 	switch state {
 	case kms.StatePendingDeletion:

@@ -20,7 +20,7 @@ func rotationHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpEnableKeyRotation] = gate.Write(nil, enableRotation, gate.Replay(replayedKey, rotationAnswer),
 		gate.RequestConditions(rotationConditions))
 	all[kms.OpDisableKeyRotation] = gate.Write(nil, disableRotation, gate.Replay(replayedKey, rotationAnswer))
-	all[kms.OpRotateKeyOnDemand] = gate.Write(nil, rotateOnDemand, replayKey)
+	all[kms.OpRotateKeyOnDemand] = gate.Write(nil, rotateOnDemand, replayKey, gate.Awaited)
 	all[kms.OpGetKeyRotationStatus] = gate.Read(nil, rotationStatus)
 	all[kms.OpListKeyRotations] = gate.Read(nil, listRotations)
 }
@@ -38,6 +38,15 @@ func startSchedule(s kms.Rotation, from int64) *kms.Rotation {
 	return &s
 }
 
+// keepingDate returns the schedule wanted, unless k has its period already. Otherwise a key whose settings are applied
+// regularly would never rotate.
+func keepingDate(k *catalog.Key, wanted *kms.Rotation) *kms.Rotation {
+	if wanted != nil && k.Rotation.Interval() == wanted.Interval() {
+		return k.Rotation
+	}
+	return wanted
+}
+
 // checkRotatable returns an error if the key does not support rotation. onDemand selects which kind is checked:
 // on-demand rotation if true, and automatic rotation if false.
 func checkRotatable(k *catalog.Key, onDemand bool) error {
@@ -53,7 +62,6 @@ func checkRotatable(k *catalog.Key, onDemand bool) error {
 	return nil
 }
 
-// enableRotation starts a new rotation period now, even if rotation is already enabled.
 func enableRotation(r *gate.Request, q *kms.EnableKeyRotationRequest) (*gate.Change, error) {
 	period := int32(gate.OrElse(q.RotationPeriodInDays, defaultRotationDays))
 	return setRotation(r, "key.rotation_enabled", startSchedule(kms.Rotation{Period: period}, r.LogNow()))
@@ -73,7 +81,7 @@ func setRotation(r *gate.Request, event string, to *kms.Rotation) (*gate.Change,
 		return nil, err
 	}
 	changed := k.Key
-	changed.Rotation = to
+	changed.Rotation = keepingDate(k, to)
 	c.Answer = rotationAnswer(r, &changed)
 	if c, err = finishKeyChange(r, c, &changed); err != nil {
 		return nil, err
@@ -288,6 +296,9 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 // rotationEntry describes one material of a key.
 func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.RotationEntry, error) {
 	e := kms.RotationEntry{KeyID: k.ARN, KeyMaterialID: m.ID, RotationDate: kms.When(m.Rotated), RotationType: m.Rotation, KeyMaterialState: "NON_CURRENT"}
+	if k.External == nil {
+		e.KeyVersion = int(m.Version)
+	}
 	switch {
 	case k.Announced != nil && m.ID == k.Announced.ID:
 		state, err := announcedState(r, k)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -22,7 +23,8 @@ type Step struct {
 	Key    *catalog.Key
 	Change string // event name of the transaction
 	Event  string // event name of the audit record; "" for an intermediate step
-	Plan   func(*gate.Request, *gate.Change, *catalog.Key) error
+	// Plan may leave the details of the audit record in Change.Answer.
+	Plan func(*gate.Request, *gate.Change, *catalog.Key) error
 }
 
 // ExpireStep returns the step that destroys the imported material with the given id.
@@ -59,7 +61,12 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	if err != nil {
 		return err
 	}
-	return rotate(r, c, k, &changed, related, kms.RotationAutomatic)
+	if err := rotate(r, c, k, &changed, related, kms.RotationAutomatic); err != nil {
+		return err
+	}
+
+	c.Answer = audit.Texts("previousKeyMaterialId", k.Current().ID, "currentKeyMaterialId", changed.Newest().ID)
+	return nil
 }
 
 // DestroyStep returns the next step in destroying a key. The first steps delete the key's grants in separate

@@ -151,9 +151,6 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	if err != nil {
 		return nil, err
 	}
-	if err := r.View.RequireLevel(level.MinVersions); err != nil {
-		return nil, err
-	}
 	changed := k.Key
 	if q.MinDecryptionVersion != nil { // The key may have got a gap since the door looked at it.
 		changed.MinDecryption, _ = resolveMinimum(&k.Key, *q.MinDecryptionVersion, k.MinDecryption)
@@ -161,7 +158,15 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	if q.MinEncryptionVersion != nil {
 		changed.MinEncryption, _ = resolveMinimum(&k.Key, *q.MinEncryptionVersion, k.MinEncryption)
 	}
-	if err := checkMinVersions(r, k, &changed); err != nil {
+	return finishMinVersions(r, c, k, &changed)
+}
+
+// finishMinVersions completes a change of the minimum versions in a copy of k.
+func finishMinVersions(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key) (*gate.Change, error) {
+	if err := r.View.RequireLevel(level.MinVersions); err != nil {
+		return nil, err
+	}
+	if err := checkMinVersions(r, k, changed); err != nil {
 		return nil, err
 	}
 	if k.Moved() && r.View.Taken(level.FollowingImports) {
@@ -169,7 +174,7 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 		transit.OwnMinimums = true
 		changed.Transit = &transit
 	}
-	return finishKeyChange(r, c, &changed)
+	return finishKeyChange(r, c, changed)
 }
 
 // checkMinVersions checks that the minimum versions in a copy of k are valid, and that the caller may set them.

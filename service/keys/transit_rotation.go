@@ -30,7 +30,7 @@ type (
 const MinTransitPeriod = time.Hour
 
 func transitRotationHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpRotateKeyOnDemand].AddAlternate(gate.Write(nil, rotateTransit, replayKey))
+	all[kms.OpRotateKeyOnDemand].AddAlternate(gate.Write(nil, rotateTransit, replayKey, gate.Awaited))
 	all[kms.OpEnableKeyRotation].AddAlternate(gate.Write(checkSchedule, scheduleTransit, replayKey,
 		gate.RequestConditions(scheduleConditions)))
 	all[kms.OpDisableKeyRotation].AddAlternate(gate.Write(nil, scheduleTransit, replayKey))
@@ -107,7 +107,7 @@ func scheduleTransit(r *gate.Request, q *TransitScheduleRequest) (*gate.Change, 
 			}
 			s.Seconds = int64(q.Period / time.Second)
 		}
-		c.Event, changed.Rotation = "key.rotation_enabled", startSchedule(s, r.LogNow())
+		c.Event, changed.Rotation = "key.rotation_enabled", keepingDate(k, startSchedule(s, r.LogNow()))
 	}
 	return finishKeyChange(r, c, &changed)
 }

@@ -129,10 +129,14 @@ func getKeyLastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	versions, err := versionUsage(r, k)
+	if err != nil {
+		return nil, err
+	}
 	return &kms.KeyLastUsageAnswer{KeyID: k.ARN, KeyCreationDate: kms.Time(k.Created),
 		TrackingStartDate: kms.Time(trackedSince(r, k, usesLostUntil(r))), LastUse: lastUse(r, u),
 		Operations: useEntries(r, u.Operations), RecentCallers: useEntries(r, u.Callers), SilentNodes: silent,
-		UsesByDay: usesByDay(recentCounts(r, u.Days))}, nil
+		UsesByDay: usesByDay(recentCounts(r, u.Days)), VersionUsage: versions}, nil
 }
 
 // questionUsage identifies the query that asks another member for its recent uses of a key.

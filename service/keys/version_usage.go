@@ -1,0 +1,113 @@
+package keys
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// questionDecryptions identifies the query, a usageQuestion, for a member's last decryptions with a key.
+const questionDecryptions = 10
+
+// decryptionsAnswer is what one member knows.
+type decryptionsAnswer struct {
+	Node string `cbor:"0,keyasint"`
+	// Tracked is for how long it has recorded them. Unlike a date, it does not depend on the member's clock.
+	Tracked time.Duration        `cbor:"1,keyasint"`
+	Last    []catalog.Decryption `cbor:"2,keyasint,omitempty"`
+}
+
+func answerDecryptions(_ context.Context, s *gate.Gate, v *catalog.View, q *usageQuestion) (any, error) {
+	raw, err := kms.KeyIDBytes(q.KeyID)
+	if err != nil {
+		return nil, err
+	}
+
+	answer := decryptionsAnswer{Node: s.NodeName, Tracked: v.UnsealedFor()}
+	k, err := v.Key(q.Scope, raw)
+	if err == nil {
+		answer.Last = k.Decryptions()
+	} else if gate.NotFound(err, "") == err { // A key that has not reached this node yet was not used here.
+		return nil, err
+	}
+	return answer, nil
+}
+
+// versionUsage asks all members for the last uses of k's earlier versions. It returns nil if k has none.
+func versionUsage(r *gate.Request, k *catalog.Key) (*kms.VersionUsage, error) {
+	current := k.Current()
+	earlier := slices.DeleteFunc(slices.Concat(k.Materials, k.Merged), func(m kms.Material) bool {
+		return m.ID == current.ID || m.Waits()
+	})
+	if k.Spec != kms.SymmetricDefault || len(earlier) == 0 {
+		return nil, nil
+	}
+	slices.SortStableFunc(earlier, func(a, b kms.Material) int { return cmp.Compare(a.Version, b.Version) })
+
+	answers, silent, err := askDecryptions(r, k)
+	if err != nil {
+		return nil, err
+	}
+
+	since, last := trackedSince(r, k, usesLostUntil(r)), map[decryptionKind]catalog.Decryption{}
+	for _, a := range answers {
+		since = max(since, r.LogNow()-a.Tracked.Milliseconds())
+		for _, d := range a.Last {
+			if kind := (decryptionKind{d.Material, d.ReEncrypt}); d.At >= last[kind].At {
+				last[kind] = d
+			}
+		}
+	}
+
+	u := &kms.VersionUsage{KnownSince: kms.Time(since), SilentNodes: silent}
+	for _, m := range earlier {
+		u.Versions = append(u.Versions, kms.VersionUse{KeyVersion: int(m.Version), KeyMaterialID: m.ID,
+			Retired:       int(m.Version) < k.MinDecryption,
+			LastDecrypt:   decryptionEntry(r, kms.OpDecrypt, last[decryptionKind{m.ID, false}]),
+			LastReEncrypt: decryptionEntry(r, kms.OpReEncrypt, last[decryptionKind{m.ID, true}])})
+	}
+	return u, nil
+}
+
+type decryptionKind struct {
+	material  string
+	reEncrypt bool
+}
+
+// askDecryptions returns the responses of the members, including this node, and the names of those that gave none.
+func askDecryptions(r *gate.Request, k *catalog.Key) (all []decryptionsAnswer, silent []string, err error) {
+	all = []decryptionsAnswer{{Node: r.NodeName(), Tracked: r.View.UnsealedFor(), Last: k.Decryptions()}}
+	missing, err := gate.AskMembers(r, questionDecryptions, usageQuestion{Scope: k.Scope, KeyID: k.ID},
+		func(a decryptionsAnswer) bool {
+			all = append(all, a)
+			return true
+		})
+	if err != nil || missing == 0 {
+		return all, []string{}, err
+	}
+
+	members, err := r.Cluster.Members(r.Ctx)
+	for _, m := range members {
+		if !slices.ContainsFunc(all, func(a decryptionsAnswer) bool { return a.Node == m.Name }) {
+			silent = append(silent, m.Name)
+		}
+	}
+	for len(silent) < missing { // It has been removed meanwhile.
+		silent = append(silent, "unknown")
+	}
+	return all, silent, err
+}
+
+func decryptionEntry(r *gate.Request, op *kms.Operation, d catalog.Decryption) *kms.UseEntry {
+	if d.Material == "" {
+		return nil
+	}
+
+	d.At = min(d.At, r.LogNow())
+	return &useEntries(r, []kms.KeyUse{d.Use(op.Name)})[0]
+}
