@@ -56,7 +56,7 @@ func TestReplacingAKeyByThePage(t *testing.T) {
 	shop := root.hires("shop")
 	root.does("key create --alias app", "key allow app --user shop")
 	old := shop.does("encrypt app")
-	for line := range strings.Lines(manual.Blocks(t, "../../docs/reference/keys.md", "Replacing a key")[0]) {
+	for line := range strings.Lines(manual.Blocks(t, "../../docs/operations/rotation.md", "Replacing a key")[0]) {
 		if command, ok := strings.CutPrefix(line, "lockstep "); ok {
 			root.does(command)
 		}
