@@ -36,6 +36,9 @@ var removals = []struct {
 	{[]string{"key delete-material"},
 		"The key and its metadata are not deleted. To make the key usable again, import the same key material, or " +
 			"recover the material from an earlier backup with `lockstep operator snapshot merge FILE --key KEY`."},
+	{[]string{"key rotation retire"},
+		"The command asks for confirmation unless you pass `--yes`. No key material is destroyed. To accept all " +
+			"versions again, run `lockstep key rotation retire KEY --before 1`."},
 	{[]string{"secret delete"},
 		"To make the deleted versions readable again, run `lockstep secret undelete`."},
 	{[]string{"secret destroy", "secret destroy-all"},

@@ -37,8 +37,13 @@ func (a *App) Print(v any, table func(w io.Writer)) error {
 // parse the prose as rows. With -o json it writes nothing.
 func (a *App) PrintNotes(notes func(w io.Writer)) {
 	if !a.WantsJSON() {
-		_ = writeTable(a.Err, a.Width(), a.aimed(notes)) // There is nowhere to report a failure.
+		a.Show(notes)
 	}
+}
+
+// Show is like PrintNotes, for what the user must see in any output format, such as the subject of a question.
+func (a *App) Show(notes func(w io.Writer)) {
+	_ = writeTable(a.Err, a.Width(), a.aimed(notes)) // There is nowhere to report a failure.
 }
 
 // Draw is like Print, for output that is redrawn repeatedly. The parameter clear is written first, to erase the

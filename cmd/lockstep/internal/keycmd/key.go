@@ -42,9 +42,7 @@ func (a commands) key() *cobra.Command {
 		a.singleKeyCommand("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
 			cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
 		allowcmd.Key(a.App), allowcmd.NotKey(a.App), a.policy(), a.tags(),
-		a.singleKeyCommand("rotate", "Rotate a key now; existing ciphertexts can still be decrypted",
-			cli.NewOperation(kms.OpRotateKeyOnDemand, (*client.Client).RotateKeyOnDemand)),
-		a.rotation(), a.publicKey(),
+		a.rotate(), a.rotation(), a.publicKey(),
 		a.importMaterial(), a.importParameters(), a.importWrapped(), a.deleteMaterial(),
 		a.replicate(), a.updatePrimaryRegion(),
 	)
@@ -147,10 +145,7 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 	}
 	cli.NonZeroPairs(w, "DELETION WINDOW", formatDays(int(k.PendingDeletionWindowInDays)))
 	cli.NonZeroPairs(w, "KEY STORE", k.CustomKeyStoreID, "EXTERNAL KEY", k.XksKeyID)
-	describeWaiting(w, k.WaitingVersions)
-	if k.MinDecryptionVersion > 0 {
-		cli.Row(w, "DECRYPTS", fmt.Sprintf("version %d and later", k.MinDecryptionVersion))
-	}
+	describeVersions(w, k)
 	if k.KeyManager == kms.ManagerAWS {
 		cli.Row(w, "MANAGED BY", "Lockstep, for an alias/aws/NAME alias")
 	}

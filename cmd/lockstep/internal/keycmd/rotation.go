@@ -1,6 +1,7 @@
 package keycmd
 
 import (
+	"context"
 	"fmt"
 	"io"
 
@@ -8,14 +9,54 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 func (a commands) rotation() *cobra.Command {
-	return cli.Group("rotation", "Rotate a key automatically, and list its rotations",
-		"Rotation gives a symmetric key new material; older ciphertexts stay readable. 'lockstep key rotate' "+
-			"rotates a key immediately.\n\n"+cli.KeyHelp,
-		a.rotationEnable(), a.rotationDisable(), a.rotationStatus(), a.rotationList())
+	return cli.Group("rotation", "Rotate a key automatically, and list or retire its versions",
+		"Rotation gives a symmetric key a new version; older ciphertexts stay readable until you retire their "+
+			"versions. 'lockstep key rotate' rotates a key immediately.\n\n"+cli.KeyHelp,
+		a.rotationEnable(), a.rotationDisable(), a.rotationStatus(), a.rotationList(), a.rotationRetire())
+}
+
+func (a commands) rotate() *cobra.Command {
+	rotate := func(c *client.Client, ctx context.Context, r *kms.KeyRequest, o ...client.Option) (*kms.KeyAnswer,
+		error) {
+		answer, err := c.RotateKeyOnDemand(ctx, r, o...)
+		if err == nil {
+			a.Remark(rotated(&answer.Key))
+		}
+		return answer, err
+	}
+
+	return a.singleKeyCommand("rotate", "Rotate a key now; existing ciphertexts can still be decrypted",
+		cli.NewOperation(kms.OpRotateKeyOnDemand, rotate))
+}
+
+// rotated says what a rotation has done.
+func rotated(k *kms.KeyMetadata) string {
+	if n := len(k.WaitingVersions); n > 0 {
+		return fmt.Sprintf("Rotated the key to version %d, which encrypts once the other sites have it.",
+			k.WaitingVersions[n-1])
+	}
+	if k.CurrentKeyVersion == 0 { // from a node before release 8
+		return "Rotated the key."
+	}
+
+	return fmt.Sprintf("Rotated the key to version %d. Earlier versions still decrypt until they are retired.",
+		k.CurrentKeyVersion)
+}
+
+func describeVersions(w io.Writer, k *kms.KeyMetadata) {
+	cli.NonZeroPairs(w, "VERSION", k.CurrentKeyVersion)
+	if k.PinnedVersion > 0 {
+		cli.Row(w, "VERSION", fmt.Sprintf("%d; only the Vault API uses the key's other versions", k.PinnedVersion))
+	}
+	describeWaiting(w, k.WaitingVersions)
+	if k.MinDecryptionVersion > 0 {
+		cli.Row(w, "DECRYPTS", fmt.Sprintf("version %d and later", k.MinDecryptionVersion))
+	}
 }
 
 func describeRotation(w io.Writer, s *kms.KeyRotationStatusAnswer) {
@@ -38,9 +79,9 @@ func (a commands) rotationEnable() *cobra.Command {
 	var period int
 	cmd := &cobra.Command{Use: "enable KEY", Short: "Turn automatic rotation on",
 		Example: "  lockstep key rotation enable alias/app\n  lockstep key rotation enable alias/app --period 90"}
-	cmd.Flags().IntVar(&period, "period", 0, "days between two rotations, 90 to 2560 (default: the key's previous "+
-		"period, or 365 if none was set)")
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpEnableKeyRotation, (*client.Client).EnableKeyRotation), r,
+	cmd.Flags().IntVar(&period, "period", 0, "days between two rotations, 90 to 2560 (default: the key's current "+
+		"period, or 365 if automatic rotation is off)")
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpEnableKeyRotation, a.enableKeepingPeriod), r,
 		func(args []string) error {
 			r.KeyID = args[0]
 			if cmd.Flags().Changed("period") {
@@ -48,6 +89,34 @@ func (a commands) rotationEnable() *cobra.Command {
 			}
 			return nil
 		}, describeRotation)
+}
+
+// enableKeepingPeriod sends the key's current period if r has none, because the API would replace it with its default.
+func (a commands) enableKeepingPeriod(c *client.Client, ctx context.Context, r *kms.EnableKeyRotationRequest,
+	o ...client.Option) (*kms.KeyRotationStatusAnswer, error) {
+	if r.RotationPeriodInDays != nil {
+		return c.EnableKeyRotation(ctx, r, o...)
+	}
+
+	status, err := c.GetKeyRotationStatus(ctx, &kms.KeyRequest{KeyID: r.KeyID})
+	switch {
+	case cli.IsTransient(err):
+		return nil, err
+	case err != nil:
+		a.Remark(fmt.Sprintf("Warning: the key's current period could not be read (%s), so any earlier period was "+
+			"replaced. To choose one, use --period.", kms.CodeOf(err)))
+	case status.RotationPeriodInDays != 0:
+		days := status.RotationPeriodInDays
+		kept, err := c.EnableKeyRotation(ctx, &kms.EnableKeyRotationRequest{KeyID: r.KeyID,
+			RotationPeriodInDays: &days}, o...)
+		if code := kms.CodeOf(err); code != kms.CodeAccessDenied && code != kms.CodeValidation {
+			return kept, err
+		}
+		a.Remark(fmt.Sprintf("Warning: the period of %s could not be kept (%s), and was replaced.",
+			text.Count(days, "day"), kms.CodeOf(err)))
+	}
+
+	return c.EnableKeyRotation(ctx, r, o...)
 }
 
 func (a commands) rotationDisable() *cobra.Command {
@@ -63,30 +132,4 @@ func (a commands) rotationStatus() *cobra.Command {
 	cmd := &cobra.Command{Use: "status KEY", Short: "Show a key's rotation settings", Example: "  lockstep key rotation status alias/app"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetKeyRotationStatus, (*client.Client).GetKeyRotationStatus),
 		r, cli.ArgsInto(&r.KeyID), describeRotation)
-}
-
-func (a commands) rotationList() *cobra.Command {
-	r := &kms.ListKeyRotationsRequest{}
-	var all bool
-	cmd := &cobra.Command{Use: "list KEY", Short: "List a key's rotations",
-		Example: "  lockstep key rotation list alias/app\n  lockstep key rotation list alias/app --all-material -o json"}
-	cmd.Flags().BoolVar(&all, "all-material", false, "also list the initial material and material pending rotation")
-	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListKeyRotations, (*client.Client).ListKeyRotations), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker},
-		func(args []string) error {
-			r.KeyID = args[0]
-			if all {
-				r.IncludeKeyMaterial = "ALL_KEY_MATERIAL"
-			}
-			return nil
-		},
-		func(all *kms.ListKeyRotationsAnswer) (*[]kms.RotationEntry, *string) {
-			return &all.Rotations, &all.NextMarker
-		},
-		func(w io.Writer, rotations []kms.RotationEntry) {
-			cli.Row(w, "MATERIAL ID", "STATE", "ROTATED", "TYPE", "IMPORT", "EXPIRES", "DESCRIPTION")
-			for _, e := range rotations {
-				cli.Row(w, e.KeyMaterialID, e.KeyMaterialState, e.RotationDate, e.RotationType, e.ImportState, e.ValidTo, e.KeyMaterialDescription)
-			}
-		})
 }
