@@ -72,10 +72,18 @@ func (c Change) Apply(r *names.Resolver) (*Result, error) {
 			"encrypts only if it was created there or migrated from Vault.")
 	}
 	if len(c.Rights) == 0 { // Scripts that predate these rights must not fail because another policy gives them.
-		unused := func(one right) bool { return (one.word == manage || t.isVaultOnly(one)) && !has(had, one) }
+		unused := func(one right) bool {
+			return (one.word == manage || t.isVaultOnly(one) || one.isPartOfOthers()) && !has(had, one)
+		}
 		asked = slices.DeleteFunc(slices.Clone(asked), unused)
 	}
-	if err = c.check(r, result, asked); err == nil && c.Remove {
+	if c.Remove {
+		asked, err = c.withoutKept(result, asked, rights)
+	}
+	if err == nil {
+		err = c.check(r, result, asked)
+	}
+	if err == nil && c.Remove {
 		err = c.checkMissingSlash(r, result, len(removed) > 0)
 	}
 	if err == nil {

@@ -3,6 +3,7 @@ package allow
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/names"
@@ -43,6 +44,31 @@ func (c Change) check(r *names.Resolver, result *Result, asked []right) error {
 	result.warn("Could not check " + unchecked + ": " + reason)
 	result.NotChecked = append(result.NotChecked, unchecked)
 	return nil
+}
+
+// withoutKept returns the removed rights without the actions that a kept right has too, and warns about those. It
+// returns CodeInvalidState if the kept rights include all of a removed one.
+func (c Change) withoutKept(result *Result, removed, kept []right) ([]right, error) {
+	removed = slices.Clone(removed)
+	for i, one := range removed {
+		var gone, including []string
+		for _, action := range one.actions {
+			at := slices.IndexFunc(kept, func(k right) bool { return slices.Contains(k.actions, action) })
+			if at < 0 {
+				gone = append(gone, action)
+				continue
+			}
+			including = append(including, kept[at].word)
+			result.warn(c.Name + " keeps " + action + ", which is part of the permission to " + kept[at].word + ".")
+		}
+
+		if len(gone) == 0 {
+			return nil, kms.Errorf(kms.CodeInvalidState, "%s may still %s, because the permissions to %s include that.",
+				c.Name, one.word, strings.Join(including, " and "))
+		}
+		removed[i].actions = gone
+	}
+	return removed, nil
 }
 
 func (c Change) simulate(r *names.Resolver, result *Result, asked []right) error {
@@ -95,11 +121,12 @@ func (c Change) checkFolder(r *names.Resolver, result *Result, asked []right) er
 	return nil
 }
 
-// checkResource tries the main action of each right, and every action of a right on a key that is removed.
+// checkResource tries the main action of each right. It tries every action of a right on a key that is removed, and of
+// the right to re-encrypt, which needs both.
 func (c Change) checkResource(r *names.Resolver, result *Result, resource string, asked []right) error {
 	for _, one := range asked {
 		actions := one.actions[:1]
-		if c.Remove && c.Target.name == "" {
+		if (c.Remove && c.Target.name == "") || one.isPartOfOthers() {
 			actions = one.actions
 		}
 		for _, action := range actions {

@@ -16,12 +16,27 @@ type right struct {
 	word      string
 	actions   []string
 	keyAction string // what a right on secrets needs of their key, if anything
+
+	// pattern is written instead of the actions if other rights have them too, so that a policy shows which was given.
+	pattern string
 }
+
+// written returns the right's actions as a policy names them.
+func (r right) written() []string {
+	if r.pattern != "" {
+		return []string{r.pattern}
+	}
+	return r.actions
+}
+
+// isPartOfOthers reports whether the usual rights together include this one.
+func (r right) isPartOfOthers() bool { return r.pattern != "" }
 
 var keyRights = map[kms.KeyUsage][]right{
 	kms.EncryptDecrypt: {
 		{word: "encrypt", actions: []string{"kms:Encrypt", "kms:GenerateDataKey*", "kms:ReEncryptTo"}},
-		{word: "decrypt", actions: []string{"kms:Decrypt", "kms:ReEncryptFrom"}}},
+		{word: "decrypt", actions: []string{"kms:Decrypt", "kms:ReEncryptFrom"}},
+		{word: "re-encrypt", actions: []string{"kms:ReEncryptFrom", "kms:ReEncryptTo"}, pattern: "kms:ReEncrypt*"}},
 	kms.SignVerify: {{word: "sign", actions: []string{"kms:Sign"}}, {word: "verify", actions: []string{"kms:Verify"}}},
 	kms.GenerateVerifyMac: {
 		{word: "generate-mac", actions: []string{"kms:GenerateMac"}},
@@ -33,17 +48,19 @@ var keyRights = map[kms.KeyUsage][]right{
 }
 
 var folderRights = []right{
-	{"read", []string{"kv:GetSecret", "kv:DescribeSecret", "kv:ListSecrets"}, "kms:Decrypt"},
-	{"write", []string{"kv:PutSecret"}, "kms:Encrypt"},
-	{manage, []string{"kv:DestroySecretVersions", "kv:DestroySecret", "kv:DeleteSecretVersions",
-		"kv:UndeleteSecretVersions", "kv:UpdateSecret"}, ""},
+	{word: "read", actions: []string{"kv:GetSecret", "kv:DescribeSecret", "kv:ListSecrets"}, keyAction: "kms:Decrypt"},
+	{word: "write", actions: []string{"kv:PutSecret"}, keyAction: "kms:Encrypt"},
+	{word: manage, actions: []string{"kv:DestroySecretVersions", "kv:DestroySecret", "kv:DeleteSecretVersions",
+		"kv:UndeleteSecretVersions", "kv:UpdateSecret"}},
 }
 
 const manage = "manage"
 
 // secretRights lacks kv:ListSecrets, which would reveal the other names that begin with the secret's name.
-var secretRights = []right{{"read", []string{"kv:GetSecret", "kv:DescribeSecret"}, "kms:Decrypt"}, folderRights[1],
-	folderRights[2]}
+var secretRights = []right{
+	{word: "read", actions: []string{"kv:GetSecret", "kv:DescribeSecret"}, keyAction: "kms:Decrypt"},
+	folderRights[1], folderRights[2],
+}
 
 // KeyRights returns the rights that there are on a key with a usage.
 func KeyRights(usage kms.KeyUsage) []string { return wordsOf(keyRights[usage]) }
@@ -79,7 +96,8 @@ func Key(r *names.Resolver, typed string) (*Target, error) {
 	}
 	k := &answer.Key
 	t := &Target{policy: "key-" + k.KeyID, resource: k.ARN, rights: keyRights[k.KeyUsage],
-		usual: keyRights[k.KeyUsage], always: []string{kms.OpDescribeKey.Action}}
+		always: []string{kms.OpDescribeKey.Action}}
+	t.usual = t.where(func(one right) bool { return !one.isPartOfOthers() })
 	t.vaultOnly = vaultOnlyRights(k)
 	t.rights = slices.Concat(t.rights, t.vaultOnly)
 	if k.KeySpec != kms.SymmetricDefault && k.KeyUsage != kms.GenerateVerifyMac {
@@ -160,7 +178,7 @@ type statement struct {
 func (t *Target) document(rights []right, compact bool) string {
 	var actions, keyActions []string
 	for _, r := range rights {
-		actions = append(actions, r.actions...)
+		actions = append(actions, r.written()...)
 		if r.keyAction != "" {
 			keyActions = append(keyActions, r.keyAction)
 		}
@@ -189,5 +207,5 @@ func (t *Target) read(text string) (rights []right, resource string) {
 		return nil, ""
 	}
 	first := d.Statement[0]
-	return t.where(func(r right) bool { return slices.Contains(first.Action, r.actions[0]) }), first.Resource
+	return t.where(func(r right) bool { return slices.Contains(first.Action, r.written()[0]) }), first.Resource
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -241,4 +242,59 @@ func TestAllowWhatOnlyTransitDoes(t *testing.T) {
 	root.gets(1, "key disallow aes --user ann", "may still generate-mac")
 	root.sees("key disallow aes --user ann", "!generate-mac")
 	root.gets(1, "key disallow aes --user ann --to generate-mac", "may still generate-mac")
+}
+
+func TestAllowReEncryptWithoutDecrypt(t *testing.T) {
+	root := newRoot(t)
+	job := root.hires("job")
+	root.does("key create --alias k", "key create --alias other")
+	job = job.piping(root.does("encrypt k"))
+	job.isDenied("re-encrypt k")
+
+	root.sees("key allow k --user job --to re-encrypt", "re-encrypt", "!decrypt", "!Warning")
+	root.piping(job.does("re-encrypt k")).gets(0, "decrypt", "hello")
+	job.isDenied("decrypt", "encrypt k", "generate-data-key k", "re-encrypt other")
+
+	root.sees("key disallow k --user job", "nothing by", "!Warning")
+	job.isDenied("re-encrypt k")
+}
+
+func TestAllowKeepsThePolicyTextOfAKey(t *testing.T) {
+	root := newRoot(t)
+	root.does("user create shop", "key create --alias k")
+	root.sees("key allow k --user shop", "encrypt, decrypt", "!re-encrypt")
+	root.sees("key allow k --user shop --to encrypt", "encrypt, decrypt", "!re-encrypt")
+
+	name := regexp.MustCompile(`key-\S+`).FindString(root.does("user policy list shop"))
+	got := strings.Join(strings.Fields(root.does("user policy get shop "+name)), "")
+	const want = `"Action":["kms:Encrypt","kms:GenerateDataKey*","kms:ReEncryptTo","kms:Decrypt","kms:ReEncryptFrom",` +
+		`"kms:DescribeKey"],`
+	if !strings.Contains(got, want) {
+		t.Errorf("got the policy %s, want it to have %s", got, want)
+	}
+}
+
+func TestDisallowOfPermissionsThatOverlapWithReEncrypt(t *testing.T) {
+	root := newRoot(t)
+	job := root.hires("job")
+	root.does("key create --alias k", "key allow k --user job --to encrypt,decrypt,re-encrypt")
+	job = job.piping(root.does("encrypt k"))
+	root.gets(1, "key disallow k --user job --to re-encrypt", "the permissions to decrypt and encrypt include that")
+
+	root.does("key allow k --user job --to re-encrypt")
+	root.sees("key disallow k --user job --to decrypt", "keeps kms:ReEncryptFrom", "!may still")
+	job.does("re-encrypt k")
+	job.isDenied("decrypt")
+
+	root.sees("key disallow k --user job --to re-encrypt", "keeps kms:ReEncryptTo", "!may still")
+	job.does("encrypt k")
+	job.isDenied("re-encrypt k")
+}
+
+func TestAllowReEncryptChecksBothDirections(t *testing.T) {
+	root := newRoot(t)
+	root.does("user create job", "key create --alias k")
+	root.piping(`{"Version":"2012-10-17","Statement":{"Effect":"Deny","Action":"kms:ReEncryptTo","Resource":"*"}}`).
+		does("user policy put job deny -")
+	root.gets(1, "key allow k --user job --to re-encrypt", "still may not re-encrypt")
 }

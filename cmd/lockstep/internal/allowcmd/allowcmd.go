@@ -31,18 +31,24 @@ cryptographic operations. If you specify the key by an alias and later point the
 alias to another key, the permission still applies to the original key. Existing
 permissions are kept. To allow only some operations, list them in the --to flag:
 
-- encryption keys: encrypt (also allows generating data keys), decrypt
+- encryption keys: encrypt (also allows generating data keys), decrypt, re-encrypt
 - signing keys: sign, verify
 - HMAC keys: generate-mac, verify-mac
 - key agreement keys: derive-shared-secret
 - ML-KEM keys: encapsulate, decapsulate
+
+re-encrypt lets a job re-encrypt ciphertexts from and to this key, without
+decrypt. The job could still read the data: it can re-encrypt it to any other
+key that it may use, including a key in another account, and decrypt it there.
+An identity that has both encrypt and decrypt can already re-encrypt.
 
 In the Vault API, encryption and signing keys also compute HMACs, and transit
 RSA keys also encrypt. These permissions are added only if you list them in the
 --to flag: generate-mac, verify-mac, encrypt, decrypt.
 
 ` + cli.KeyHelp,
-		Example: "  lockstep key allow orders --user shop\n  lockstep key allow orders --role reports --to decrypt"})
+		Example: "  lockstep key allow orders --user shop\n  lockstep key allow orders --role reports --to decrypt\n" +
+			"  lockstep key allow orders --user rotation-job --to re-encrypt"})
 }
 
 // NotKey returns the opposite of Key.
