@@ -70,8 +70,12 @@ func (a commands) confirmRetirement(ctx context.Context, c *client.Client, r *km
 	}
 	if err == nil {
 		k := &described.Key
-		if r.Before == nil && k.CurrentKeyVersion > 0 && len(k.WaitingVersions) == 0 {
-			r.Before = &k.CurrentKeyVersion
+		current := k.CurrentKeyVersion
+		if current > 0 && len(k.WaitingVersions) == 0 { // Otherwise the node has more to say.
+			r.Before = cmp.Or(r.Before, &current)
+			if *r.Before > current {
+				return fmt.Errorf("--before cannot be above the key's latest version, which is %d", current)
+			}
 		}
 		if retiresNothing(k, r.Before) {
 			return nil
@@ -121,8 +125,8 @@ func (a commands) retire(c *client.Client, ctx context.Context, r *kms.RetireKey
 	if before == 1 {
 		a.Remark("No version is retired: all versions of the key decrypt.")
 	} else {
-		a.Remark(fmt.Sprintf("Versions below %d are retired. To undo this, run 'lockstep key rotation retire %s "+
-			"--before 1 --region %s'.", before, k.KeyID, k.Region))
+		a.Remark(fmt.Sprintf("Versions below %d are retired. To accept one again, repeat this command with its "+
+			"number in --before.", before))
 	}
 
 	if m := k.MultiRegionConfiguration; m != nil {
