@@ -135,7 +135,7 @@ var privileges = []privilege{
 			"service/catalog/stores.go", "service/crypto/crypto.go", "service/crypto/external.go",
 			"service/crypto/moved.go", "service/crypto/sign.go", "service/crypto/transit.go",
 			"service/crypto/transit_public.go", "service/crypto/transit_sign.go", "service/crypto/xks.go",
-			"service/secrets/values.go", "service/merge/secrets.go"},
+			"service/crypto/versions.go", "service/secrets/values.go", "service/merge/secrets.go"},
 	},
 	{
 		"open a record of any kind",

@@ -25,9 +25,9 @@ type (
 
 	// VersionUse has the last known uses of one earlier version of a key.
 	VersionUse struct {
-		KeyVersion    int       `json:"key_version"`
+		KeyVersion    int       `json:"key_version"` // the number of the version
 		KeyMaterialID string    `json:"key_material_id"`
-		Retired       bool      `json:"retired"`
+		Retired       bool      `json:"retired"`                   // whether the version no longer decrypts
 		LastDecrypt   *UseEntry `json:"last_decrypt,omitempty"`    // the last decryption that returned a plaintext
 		LastReEncrypt *UseEntry `json:"last_re_encrypt,omitempty"` // the last re-encryption from this version
 	}

@@ -398,6 +398,11 @@ func requestForRoute(rt wire.Route, request any) any {
 		return &kms.EncryptBatchRequest{KeyID: q.KeyID, Items: []kms.EncryptItem{{Plaintext: q.Plaintext}, {Plaintext: make([]byte, 5000)}}}
 	case *kms.DecryptRequest:
 		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {CiphertextBlob: []byte{0}}}}
+	case *kms.ReEncryptRequest:
+		return &kms.ReEncryptBatchRequest{KeyID: q.KeyID,
+			Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {CiphertextBlob: []byte{0}}}}
+	case *kms.KeyRequest:
+		return &kms.RetireKeyVersionsRequest{KeyID: q.KeyID}
 	case *kms.GenerateDataKeyRequest:
 		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec},
 			{NumberOfBytes: new(5000)}}}

@@ -297,7 +297,7 @@ func TestEveryReadIsRecorded(t *testing.T) {
 		// These read no record, or only this node's memory.
 		`Recording Peek SameState ReadUnguarded Unguarded Guard Index Epoch LogTime IDs Txn ClusterID DefaultPolicy
 		SigningKeys UsedKeys DrainUse NoteAccessKey AccessKeyUsed UsedAccessKeys AccessKeyWritten Partition Fetches
-		Searches CertificateEvents CallerLinks SessionLinks ApprovalRef KeyDeletion ObjectErasure ` +
+		Searches UnsealedFor CertificateEvents CallerLinks SessionLinks ApprovalRef KeyDeletion ObjectErasure ` +
 			// These only select work or fill responses. The gate checks approvals again.
 			`ShowsUnapproved DueWork HasDueWork ` +
 			// Every change guards the keyring, the level and what it writes.

@@ -222,6 +222,7 @@ var fieldValues = map[string]any{
 	"LookupEventsRequest.Resource":        "kv/looked-for",
 	"LookupEventsRequest.ReadOnly":        "true",
 	"MaxSessionDuration":                  new(3661),
+	"RetireKeyVersionsRequest.Before":     new(1),
 	"Before":                              new(time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)),
 	"VersionID":                           "v3",
 	"ThumbprintList":                      []string{strings.Repeat("0d", 20)},

@@ -34,7 +34,8 @@ func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 					t.Fatal(err)
 				}
 				told := mode == gate.WaitAll && op != kms.OpSeal
-				waited := told || mode == gate.WaitDefault && op.Revokes
+				isAwaited := op.Revokes || op == kms.OpRotateKeyOnDemand
+				waited := told || (mode == gate.WaitDefault && isAwaited)
 				if slices.Equal(result.Awaiting, []string{"node-2"}) != told || waits > 0 != waited {
 					t.Errorf("wait mode %d: %d waits, awaiting %v", mode, waits, result.Awaiting)
 				}

@@ -23,6 +23,10 @@ func TestEncodeCrypto(t *testing.T) {
 				&kms.DecryptAnswer{Plaintext: blob, KeyID: arn, KeyMaterialID: text},
 				&kms.GenerateDataKeyAnswer{Plaintext: blob, CiphertextBlob: blob, KeyID: text},
 				&kms.GenerateDataKeyAnswer{CiphertextBlob: blob, KeyID: arn, KeyMaterialID: text},
+				&kms.EncryptAnswer{CiphertextBlob: blob, KeyID: text, KeyVersion: 1},
+				&kms.DecryptAnswer{Plaintext: blob, KeyID: text, KeyMaterialID: id, KeyVersion: 20},
+				&kms.GenerateDataKeyAnswer{CiphertextBlob: blob, KeyID: text, KeyVersion: 1 << 30},
+				&kms.BatchAnswer{Results: []kms.BatchResult{{Plaintext: blob, KeyID: arn, KeyVersion: 3}}},
 				&kms.BatchAnswer{},
 				&kms.BatchAnswer{Results: []kms.BatchResult{{Plaintext: blob, KeyID: arn}, {CiphertextBlob: blob, KeyID: arn + text}, {Plaintext: blob, CiphertextBlob: blob, KeyID: arn}}},
 			} {

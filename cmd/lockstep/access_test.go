@@ -25,13 +25,15 @@ type person struct {
 	input string
 }
 
-func newRoot(t *testing.T) person {
+func newRoot(t *testing.T) person { return newRootWith(t, st.Options{}) }
+
+func newRootWith(t *testing.T, o st.Options) person {
 	t.Parallel()
 	cluster := st.New(t)
 	for cluster.State().Level() < fsm.NewestLevel {
 		cluster.TakeLevel()
 	}
-	s := httptest.NewServer(handler(&node{}, cluster.Node(st.Options{}).Service))
+	s := httptest.NewServer(handler(&node{}, cluster.Node(o).Service))
 	t.Cleanup(s.Close)
 	return person{t, map[string]string{"LOCKSTEP_ADDR": s.URL, "LOCKSTEP_ACCESS_KEY_ID": cluster.Root.AccessKeyID,
 		"LOCKSTEP_SECRET_ACCESS_KEY": cluster.Root.Secret}, "hello"}

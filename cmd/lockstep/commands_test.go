@@ -180,8 +180,8 @@ func keyCommands() map[string]commandTest {
 		"tags find": {"key tags find stage=test team stage=staging --limit 5", "", kms.OpGetResources, &kms.GetResourcesRequest{ResourcesPerPage: 5,
 			TagFilters: []kms.TagFilter{{Key: "stage", Values: []string{"test", "staging"}}, {Key: "team"}}}, "stage=test, team=payments", `"resource_arn": "arn:`},
 		"rotation enable": {"key rotation enable k", "", kms.OpEnableKeyRotation,
-			&kms.EnableKeyRotationRequest{KeyID: "k"}, "NEXT       2026-01-02T03:04:05Z",
-			`"rotation_period_in_days": 90`},
+			&kms.EnableKeyRotationRequest{KeyID: "k", RotationPeriodInDays: new(365)},
+			"NEXT       2026-01-02T03:04:05Z", `"rotation_period_in_days": 90`},
 		"rotation period": {"key rotation enable k --period 90", "", kms.OpEnableKeyRotation,
 			&kms.EnableKeyRotationRequest{KeyID: "k", RotationPeriodInDays: ptr(90)}, "PERIOD     90 days", ""},
 		"rotation disable": {"key rotation disable k", "", kms.OpDisableKeyRotation, &kms.KeyRequest{KeyID: "k"},
@@ -363,6 +363,9 @@ func (tt *commandTest) run(t *testing.T) {
 		strings.HasPrefix(tt.args, "secret destroy") && strings.Contains(stderr, "merge FILE --secret") {
 		stderr = ""
 	}
+	if tt.op == kms.OpRotateKeyOnDemand || tt.op == kms.OpListKeyRotations { // See rotation_test.go.
+		stderr = ""
+	}
 	if tt.op == kms.OpDestructionStatus {
 		if !strings.HasPrefix(stderr, "\nNot tracked: ") {
 			t.Errorf("it does not say what it leaves out: %q", stderr)
@@ -373,6 +376,9 @@ func (tt *commandTest) run(t *testing.T) {
 		t.Fatalf("%d %q %q", code, stdout, stderr)
 	}
 	call := n.calls[0]
+	if tt.op == kms.OpEnableKeyRotation { // It may read the period first.
+		call = n.calls[len(n.calls)-1]
+	}
 	for _, name := range []string{"KeyID", "TargetKeyID", "SourceKeyID", "DestinationKeyID"} {
 		// The rows name keys by a few letters, which stand for an alias.
 		if f := reflect.ValueOf(tt.request).Elem().FieldByName(name); f.IsValid() && f.String() != "" &&

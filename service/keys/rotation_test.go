@@ -62,6 +62,7 @@ func TestRotationPeriod(t *testing.T) {
 		{new(-1), 0, kms.CodeValidation},
 		{new(90), 90, ""}, {new(2560), 2560, ""}, {nil, 365, ""}, {nil, 365, ""}, {nil, 365, ""}, {new(365), 365, ""},
 	} {
+		w.Must(t, w.Alice, kms.OpDisableKeyRotation, &kms.KeyRequest{KeyID: key})
 		before := w.State().LogTime()
 		answer, err := w.Do(w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key,
 			RotationPeriodInDays: row.period})
