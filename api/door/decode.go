@@ -30,6 +30,11 @@ func Decode(body []byte, v any) error {
 	return decode(body, v, maxDepth, decodeError, json.RejectUnknownMembers(true))
 }
 
+// DecodeWith is like Decode, with further options of the decoder.
+func DecodeWith(body []byte, v any, options json.Options) error {
+	return decode(body, v, maxDepth, decodeError, json.RejectUnknownMembers(true), options)
+}
+
 // DecodeExtensible is like Decode, but skips unknown fields. Use it for messages to which senders may add fields.
 func DecodeExtensible(body []byte, v any) error { return decode(body, v, maxDepth, decodeError) }
 

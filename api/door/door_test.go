@@ -130,10 +130,12 @@ func TestPaths(t *testing.T) {
 func TestPathHints(t *testing.T) {
 	_, s := start(t, Config{})
 	for path, hint := range map[string]string{
-		"/v1/panic/":                          "Remove the trailing slash: /v1/panic",
-		"/v1/echo/a//":                        "Remove the trailing slash: /v1/echo/a",
-		"/v1/echo/alias/team/app":             "encoded as %2F: /v1/echo/alias%2Fteam%2Fapp",
-		"/v1/echo/a%2Fb/c/":                   "encoded as %2F: /v1/echo/a%2Fb%2Fc",
+		"/v1/panic/":              "Remove the trailing slash: /v1/panic",
+		"/v1/echo/a//":            "Remove the trailing slash: /v1/echo/a",
+		"/v1/echo/alias/team/app": "encoded as %2F: /v1/echo/alias%2Fteam%2Fapp",
+		"/v1/echo/a%2Fb/c/":       "encoded as %2F: /v1/echo/a%2Fb%2Fc",
+		"/v1/echo/a/encrpyt": `If "encrpyt" is meant as an operation, it is unknown. ` +
+			"A slash in a name must be encoded as %2F: /v1/echo/a%2Fencrpyt",
 		"/v1//echo/a":                         "contains an empty name",
 		"/v1/echo/":                           "lists all paths",
 		"/v1/nothing/a/b":                     "lists all paths",

@@ -76,8 +76,8 @@ func (b *binding) newCall(d *door.Door, w http.ResponseWriter, q *http.Request) 
 
 // decodeCall turns an HTTP request into a call to the service. Every error that it returns is a client error.
 func (b *binding) decodeCall(d *door.Door, w http.ResponseWriter, q *http.Request, body []byte) (*gate.Call, error) {
-	request := reflect.New(b.route.Request).Interface()
-	if err := door.Decode(body, request); err != nil {
+	request, err := b.decodeBody(body)
+	if err != nil {
 		return nil, err
 	}
 	c := b.newCall(d, w, q)
