@@ -96,7 +96,7 @@ func TestInvalidOAEPCiphertextsAreAlike(t *testing.T) {
 			if got != nil {
 				t.Errorf("%s: plaintext %x", what, got)
 			}
-			wantError(t, what, err, errInvalidCiphertext().Error())
+			wantError(t, what, err, errInvalidOAEP().Error())
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestEncapsulation(t *testing.T) {
 			if got != nil {
 				t.Errorf("%s: %d bytes open to %x", spec, len(wrong), got)
 			}
-			wantError(t, fmt.Sprintf("%s: %d bytes", spec, len(wrong)), err, errInvalidCiphertext().Error())
+			wantError(t, fmt.Sprintf("%s: %d bytes", spec, len(wrong)), err, errInvalidEncapsulation().Error())
 		}
 	}
 }

@@ -198,7 +198,7 @@ func TestOAEPBoundaries(t *testing.T) {
 			}
 			for what, ciphertext := range rsaBoundaries(k, valid) {
 				_, err := k.DecryptOAEP(a, ciphertext)
-				wantError(t, fmt.Sprintf("%s, %s: %s", spec, a, what), err, errInvalidCiphertext().Error())
+				wantError(t, fmt.Sprintf("%s, %s: %s", spec, a, what), err, errInvalidOAEP().Error())
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func FuzzDecryptOAEP(f *testing.F) {
 		}
 		got, err := k.DecryptOAEP(a, ct)
 		if err != nil {
-			if err.Error() != errInvalidCiphertext().Error() || got != nil {
+			if err.Error() != errInvalidOAEP().Error() || got != nil {
 				t.Fatalf("%x, error %v", got, err)
 			}
 			return
@@ -143,7 +143,7 @@ func FuzzDecapsulate(f *testing.F) {
 			if err != nil || len(got) != 32 {
 				t.Fatalf("%s: %x, error %v", k.Spec(), got, err)
 			}
-		} else if err == nil || err.Error() != errInvalidCiphertext().Error() || got != nil {
+		} else if err == nil || err.Error() != errInvalidEncapsulation().Error() || got != nil {
 			t.Fatalf("%s: %d bytes give %x, error %v", k.Spec(), len(ct), got, err)
 		}
 	})

@@ -161,7 +161,7 @@ func TestOpenSSLMalformedRSAPadding(t *testing.T) {
 		checked(k.DecryptOAEP(a, raw("-encrypt", block)))
 		for part, at := range map[string]int{"first byte": 0, "seed": 1, "data": 100} {
 			_, err := k.DecryptOAEP(a, raw("-encrypt", withByte(block, at, block[at]^1)))
-			wantError(t, string(a)+": "+part, err, errInvalidCiphertext().Error())
+			wantError(t, string(a)+": "+part, err, errInvalidOAEP().Error())
 		}
 	}
 }

@@ -84,9 +84,15 @@ func (k *Key) Decapsulate(ciphertext []byte) ([]byte, error) {
 	defer k.mu.RUnlock()
 	shared, err := k.private.(*mlkemKey).key.Decapsulate(ciphertext)
 	if err != nil {
-		return nil, errInvalidCiphertext()
+		return nil, errInvalidEncapsulation()
 	}
 	return shared, nil
+}
+
+// errInvalidEncapsulation names the only cause: ML-KEM accepts every ciphertext of the right length.
+func errInvalidEncapsulation() error {
+	return kms.Errorf(kms.CodeInvalidCiphertext,
+		"The ciphertext is not valid: it has the wrong length for the key spec.")
 }
 
 func (k *Key) rlockMLKEM() error {

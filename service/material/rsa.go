@@ -193,9 +193,16 @@ func (k *Key) DecryptOAEP(a kms.EncryptionAlgorithm, ciphertext []byte) ([]byte,
 	defer k.mu.RUnlock()
 	plaintext, err := k.private.(*rsaKey).openOAEP(oaepHash(a), ciphertext)
 	if err != nil {
-		return nil, errInvalidCiphertext()
+		return nil, errInvalidOAEP()
 	}
 	return plaintext, nil
+}
+
+// errInvalidOAEP is the same for every cause, because telling them apart would be a padding oracle.
+func errInvalidOAEP() error {
+	return kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext is not valid: it was modified, or encrypted with "+
+		"another key, padding, hash or label. OAEP and MGF1 must both use the algorithm's hash. Java uses SHA-1 for "+
+		"MGF1 unless it is given an OAEPParameterSpec.")
 }
 
 // openOAEP decrypts a ciphertext that is exactly as long as the modulus. RFC 8017 requires that length, but the

@@ -139,8 +139,10 @@ var shapes = map[string]*Shape{
 	"Plaintext": {Min: 1, Max: 4096, Secret: true},
 	"Message":   {Min: 1, Max: 4096, Secret: true},
 	"Signed": {Min: 1, Max: 4096, Secret: true,
-		Message: "have 1 to 4096 bytes. For a longer message, hash it with the signing algorithm's hash function and " +
-			"send the digest with message_type DIGEST. For ML-DSA, send mu with EXTERNAL_MU"},
+		Message: "have 1 to 4096 bytes. For a longer message with RSA or ECDSA, hash it with the signing algorithm's " +
+			"hash function and send the digest with message_type DIGEST. For ML-DSA, send mu with EXTERNAL_MU. " +
+			"Ed25519 cannot sign a longer message here: the signer and the verifier must both use its hash as the " +
+			"message"},
 	"Blob":          {Min: 1, Max: 6144, Secret: true},
 	"PublicKey":     {Min: 1, Max: 8192, Secret: true},
 	"Attestation":   {Min: 1, Max: 262144, Secret: true},
