@@ -229,6 +229,8 @@ type (
 		SigningAlgorithms       []SigningAlgorithm       `json:"signing_algorithms,omitempty"`
 		KeyAgreementAlgorithms  []KeyAgreementAlgorithm  `json:"key_agreement_algorithms,omitempty"`
 		EncapsulationAlgorithms []EncapsulationAlgorithm `json:"encapsulation_algorithms,omitempty"`
+		// the public key as a JSON Web Key; absent for ML-KEM keys
+		JWK *JWK `json:"jwk,omitempty"`
 	}
 
 	// DeriveSharedSecretRequest asks for the ECDH shared secret between a key and a peer's public key, given as

@@ -151,8 +151,12 @@ func getPublicKey(r *gate.Request, _ *kms.GetPublicKeyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	jwk, err := publicJWK(k.Spec, k.Usage, public)
+	if err != nil {
+		return nil, err
+	}
 	d := keys.Metadata(r, &k.Key).Key
-	return &kms.GetPublicKeyAnswer{KeyID: k.ARN, PublicKey: public, KeySpec: k.Spec, KeyUsage: k.Usage,
+	return &kms.GetPublicKeyAnswer{KeyID: k.ARN, PublicKey: public, JWK: jwk, KeySpec: k.Spec, KeyUsage: k.Usage,
 		EncryptionAlgorithms: d.EncryptionAlgorithms, SigningAlgorithms: d.SigningAlgorithms,
 		KeyAgreementAlgorithms: d.KeyAgreementAlgorithms, EncapsulationAlgorithms: d.EncapsulationAlgorithms}, nil
 }
