@@ -73,7 +73,7 @@ func unwrap(t *testing.T, key *rsa.PrivateKey, algorithm kms.WrappingAlgorithm, 
 
 // The material is wrapped with the algorithm that the cluster was told, and is sent with the wrapping key's token.
 func TestImportWrapsHere(t *testing.T) {
-	const material = "0123456789abcdef0123456789abcdef"
+	const material = "a key of 32 bytes, in no coding."
 	for _, algorithm := range kms.WrappingAlgorithms {
 		t.Run(string(algorithm), func(t *testing.T) {
 			n, key := importer(t)
@@ -177,18 +177,18 @@ func TestImportRefusesHere(t *testing.T) {
 		"--wrapping-algorithm", "RSAES_OAEP_SHA_256")
 	try(strings.Repeat("x", 9000), "contains 9000 bytes, but a symmetric key")
 	try("", "contains 0 bytes")
-	try(strings.Repeat("x", 32), `"ROT13" is not supported by this command`, "--wrapping-algorithm", "ROT13")
+	try(strings.Repeat("\x01", 32), `"ROT13" is not supported by this command`, "--wrapping-algorithm", "ROT13")
 	n.answers[kms.OpGetParametersForImport] = &kms.GetParametersForImportAnswer{PublicKey: []byte("no key")}
-	try(strings.Repeat("x", 32), "not readable")
+	try(strings.Repeat("\x01", 32), "not readable")
 	ec, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	spki, _ := x509.MarshalPKIXPublicKey(&ec.PublicKey)
 	n.answers[kms.OpGetParametersForImport] = &kms.GetParametersForImportAnswer{PublicKey: spki}
-	try(strings.Repeat("x", 32), "not an RSA key")
+	try(strings.Repeat("\x01", 32), "not an RSA key")
 	n.refuse = map[*kms.Operation]error{kms.OpGetParametersForImport: kms.Errorf(kms.CodeInvalidState, "It is enabled.")}
-	try(strings.Repeat("x", 32), "It is enabled.")
+	try(strings.Repeat("\x01", 32), "It is enabled.")
 	n, _ = importer(t)
 	n.refuse = map[*kms.Operation]error{kms.OpImportKeyMaterial: kms.Errorf(kms.CodeIncorrectKeyMaterial, "It is other material.")}
-	if code, _, stderr := lockstep(t, serve(t, n), strings.Repeat("x", 32), "key", "import", "k", "--material", "-"); code != 1 || !strings.Contains(stderr, "other material") {
+	if code, _, stderr := lockstep(t, serve(t, n), strings.Repeat("\x01", 32), "key", "import", "k", "--material", "-"); code != 1 || !strings.Contains(stderr, "other material") {
 		t.Errorf("%d %q", code, stderr)
 	}
 }
@@ -201,7 +201,7 @@ func TestImportExpires(t *testing.T) {
 	for text, wait := range map[string]time.Duration{"30d": 30 * 24 * time.Hour, "90m": 90 * time.Minute} {
 		n.calls = nil
 		before := time.Now().Add(wait).Truncate(time.Second)
-		if code, _, stderr := lockstep(t, env, strings.Repeat("x", 32), "key", "import", "k", "--material", "-", "--expires", text); code != 0 {
+		if code, _, stderr := lockstep(t, env, strings.Repeat("\x01", 32), "key", "import", "k", "--material", "-", "--expires", text); code != 0 {
 			t.Fatal(stderr)
 		}
 		r := n.calls[1].Request.(*kms.ImportKeyMaterialRequest)

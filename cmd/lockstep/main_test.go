@@ -226,7 +226,7 @@ func TestExitStatus(t *testing.T) {
 		"retire both ways":   {nobody, "grant retire --token t --key k --id g", 2, "--token"},
 		"retire half a name": {nobody, "grant retire --key k", 2, "--id"},
 		"no grant":           {nobody, "grant revoke k", 2, "GRANT-ID is missing"},
-		"public key in what": {nobody, "key public-key k --format jwk", 2, "--format"},
+		"public key in what": {nobody, "key public-key k --format xml", 2, "--format"},
 		"parameters in what": {nobody, "key import-parameters k --public-key p --token t --format jwk", 2,
 			"--format"},
 		"parameters to where":     {nobody, "key import-parameters k --token t", 2, "public-key"},

@@ -318,7 +318,13 @@ func Base64OrBytes(b []byte) ([]byte, error) {
 }
 
 // ParseContext turns NAME=VALUE flags into an encryption context.
-func ParseContext(given []string) (map[string]string, error) {
+func (a *App) ParseContext(given []string) (map[string]string, error) {
+	for _, pair := range given {
+		if !utf8.ValidString(pair) { // Refusing it would lock users out of their existing ciphertexts.
+			a.Remark(fmt.Sprintf("Warning: the encryption context %q is not UTF-8. Each invalid byte was replaced "+
+				"with U+FFFD, so contexts that differ only in such bytes are the same. Use UTF-8 for new data.", pair))
+		}
+	}
 	return parsePairs("encryption context", given)
 }
 

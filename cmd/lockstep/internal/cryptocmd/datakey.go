@@ -28,7 +28,7 @@ key with the data, and discard the plaintext key. To recover the key, run 'locks
   lockstep generate-data-key alias/app --bytes 64 --without-plaintext`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
+			if r.EncryptionContext, err = a.ParseContext(context); err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("bytes") {
@@ -74,7 +74,7 @@ The private key is PKCS #8 and the public key is SubjectPublicKeyInfo, both in D
   lockstep generate-data-key-pair alias/app --spec RSA_2048 --without-plaintext -o json`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
+			if r.EncryptionContext, err = a.ParseContext(context); err != nil {
 				return err
 			}
 			method := (*client.Client).GenerateDataKeyPair

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/material"
 )
 
 // commands builds the commands of this package.
@@ -77,7 +78,7 @@ For larger input, use 'lockstep file encrypt'.
 			} else if err != nil {
 				return err
 			}
-			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
+			if r.EncryptionContext, err = a.ParseContext(context); err != nil {
 				return err
 			}
 			err = connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).Encrypt, r, raw,
@@ -156,7 +157,7 @@ With --key, a ciphertext under any other key is refused. Asymmetric keys require
 			} else if err != nil {
 				return err
 			}
-			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
+			if r.EncryptionContext, err = a.ParseContext(context); err != nil {
 				return err
 			}
 
@@ -167,7 +168,7 @@ With --key, a ciphertext under any other key is refused. Asymmetric keys require
 			if mayBeKey && kms.CodeOf(err) == kms.CodeInvalidCiphertext {
 				return fmt.Errorf("%w. The argument was taken as the ciphertext; %s", err, useKey)
 			}
-			return err
+			return withCiphertextKey(err, r.CiphertextBlob)
 		},
 	}
 	f := cmd.Flags()
@@ -178,6 +179,21 @@ With --key, a ciphertext under any other key is refused. Asymmetric keys require
 	cli.EnumVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Decrypt")
+}
+
+// withCiphertextKey adds the key ID from a ciphertext's header to the cluster's refusal. The cluster does not say which
+// key is missing, and the user needs its ID to recover it. The header does not tell the two forms of an ID apart.
+func withCiphertextKey(err error, ciphertext []byte) error {
+	header, notOurs := material.ParseHeader(ciphertext)
+	if err == nil || notOurs != nil || cli.IsTransient(err) || kms.CodeOf(err) == kms.CodeUnauthenticated {
+		return err
+	}
+	id, multiRegionID := kms.KeyIDFromBytes(header.KeyID), kms.MultiRegionIDFromBytes(header.KeyID)
+	if strings.Contains(err.Error(), id) || strings.Contains(err.Error(), multiRegionID) {
+		return err
+	}
+	return fmt.Errorf("%w; the ciphertext names the key %s (or %s, if it is a multi-Region key)",
+		err, id, multiRegionID)
 }
 
 func (a commands) reEncrypt() *cobra.Command {
@@ -198,18 +214,19 @@ The plaintext never leaves the node. The new ciphertext has only the encryption 
 			if r.CiphertextBlob, err = a.readCiphertext(args, 1, file, "CIPHERTEXT"); err != nil {
 				return err
 			}
-			if r.SourceEncryptionContext, err = cli.ParseContext(sourceContext); err != nil {
+			if r.SourceEncryptionContext, err = a.ParseContext(sourceContext); err != nil {
 				return err
 			}
-			if r.DestinationEncryptionContext, err = cli.ParseContext(context); err != nil {
+			if r.DestinationEncryptionContext, err = a.ParseContext(context); err != nil {
 				return err
 			}
 			if len(sourceContext) > 0 && len(context) == 0 && !r.DryRun {
 				a.Hint("Note: the new ciphertext has no encryption context. To keep the context, also specify it " +
 					"with --context.")
 			}
-			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).ReEncrypt, r, raw,
+			err = connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).ReEncrypt, r, raw,
 				func(answer *kms.ReEncryptAnswer) []byte { return answer.CiphertextBlob })
+			return withCiphertextKey(err, r.CiphertextBlob)
 		},
 	}
 	f := cmd.Flags()

@@ -96,7 +96,7 @@ func (j *job) checkFlags() (err error) {
 	if j.app.WantsJSON() && isStandard(j.out) {
 		return cli.UsageErrorf("-o json needs --out, because the JSON is a report about the output file")
 	}
-	if j.key.context, err = cli.ParseContext(j.pairs); err != nil {
+	if j.key.context, err = j.app.ParseContext(j.pairs); err != nil {
 		return err
 	}
 	if err := checkContext(j.key.context); err != nil {

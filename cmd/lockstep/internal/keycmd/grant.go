@@ -36,10 +36,10 @@ The output includes a grant token. Pass it with --grant-token to use the grant i
 			}
 			var c kms.GrantConstraints
 			var err error
-			if c.EncryptionContextEquals, err = cli.ParseContext(equals); err != nil {
+			if c.EncryptionContextEquals, err = a.ParseContext(equals); err != nil {
 				return err
 			}
-			if c.EncryptionContextSubset, err = cli.ParseContext(subset); err != nil {
+			if c.EncryptionContextSubset, err = a.ParseContext(subset); err != nil {
 				return err
 			}
 			if c.EncryptionContextEquals != nil || c.EncryptionContextSubset != nil {

@@ -113,7 +113,7 @@ func parsePKCS8(k pkcs8, der []byte) (_ keyFile, err error) {
 	if der == nil {
 		der, err = asn1.Marshal(k)
 	}
-	return keyFile{der, spec}, err
+	return keyFile{material: der, spec: spec}, err
 }
 
 // parseRSA reads PKCS #1. A key that was made for RSA-PSS has the same numbers as any other, and loses that label.
@@ -130,7 +130,7 @@ func parseRSA(der []byte) (keyFile, error) {
 	}
 	algorithm := pkix.AlgorithmIdentifier{Algorithm: oidRSA, Parameters: asn1.NullRawValue}
 	material, err := asn1.Marshal(pkcs8{0, algorithm, der})
-	return keyFile{material, rsaSpecs[k.N.BitLen()]}, err
+	return keyFile{material: material, spec: rsaSpecs[k.N.BitLen()]}, err
 }
 
 func errPrimes(n int) error {

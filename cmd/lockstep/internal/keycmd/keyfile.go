@@ -23,6 +23,7 @@ import (
 type keyFile struct {
 	material kms.Sensitive // PKCS #8, or else the bytes of a symmetric key
 	spec     kms.KeySpec   // the spec of a private key; empty for anything else
+	warning  string        // why the material may differ from what the user means
 }
 
 // checkSize refuses bytes that no key spec takes.
@@ -53,7 +54,7 @@ func parseKeyFile(file []byte) (keyFile, error) {
 		k, err = parseText(file)
 	}
 	if err == errOtherForm {
-		return keyFile{material: file}, nil
+		return keyFile{material: file, warning: rawWarning(file)}, nil
 	}
 	return k, err
 }
@@ -115,7 +116,9 @@ func parseText(file []byte) (keyFile, error) {
 	case has("-----BEGIN PGP "):
 		return keyFile{}, errors.New("the file contains an OpenPGP key or message, which Lockstep does not read")
 	case has("-----BEGIN "):
-		return parsePEM(file, content)
+		k, err := parsePEM(file, content)
+		k.warning = severalKeysWarning(content)
+		return k, err
 	case has("PuTTY-User-Key-File-"):
 		return keyFile{}, throughPuttygen("a private key in PuTTY's format")
 	case has("---- BEGIN SSH2 ENCRYPTED PRIVATE KEY"):

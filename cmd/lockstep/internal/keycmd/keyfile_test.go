@@ -84,13 +84,44 @@ func FuzzKeyFile(f *testing.F) {
 	})
 }
 
-func TestKeysThatLookEncodedAreWarnedOf(t *testing.T) {
-	for file, want := range map[string]string{strings.Repeat("0f", 32) + "\n": "hex",
-		strings.Repeat("AB+/", 11): "base64", strings.Repeat("\xff\x00", 16): "",
-		"correct horse, battery and staple": ""} {
-		if got := textWarning(keyFile{material: []byte(file)}); !strings.Contains(got, want) || want == "" &&
-			got != "" {
-			t.Errorf("%q: %q", file, got)
+func TestFilesThatMayGiveOtherMaterialHaveAWarning(t *testing.T) {
+	der, forms := keyForms(t)
+	key := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	const (
+		phrase  = "correct horse, battery and staple"
+		several = "more than one private key"
+		extra   = "including any line endings"
+	)
+	random := strings.Repeat("\xff\x00", 16)
+	for name, tt := range map[string]struct{ file, want string }{
+		"one key":                  {key, ""},
+		"a key and a certificate":  {key + strings.ReplaceAll(key, "PRIVATE KEY", "CERTIFICATE"), ""},
+		"two keys":                 {key + key, several},
+		"two forms of key":         {string(forms["OpenSSH"]) + key, several},
+		"a damaged key first":      {key[:40] + "\n" + key, several},
+		"an encrypted key second":  {key + strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE"), several},
+		"two keys in base64":       {base64.StdEncoding.EncodeToString([]byte(key + key)), several},
+		"hex":                      {strings.Repeat("0f", 32) + "\n", "like hex"},
+		"hex in lines":             {strings.Repeat("0f", 30) + "\r\n0f0f\r\n", "like hex"},
+		"hex with 0x":              {"0x" + strings.Repeat("0f", 32), "like hex"},
+		"hex with colons":          {strings.Repeat("0f:", 31) + "0f", "like hex"},
+		"base64":                   {strings.Repeat("AB+/", 11), "like base64"},
+		"base64url":                {strings.Repeat("AB-_", 10) + "ABC", "like base64"},
+		"a phrase":                 {phrase, ""},
+		"a phrase from echo":       {phrase[:31] + "\n", extra},
+		"a phrase in quotes":       {`"` + phrase + `"`, extra},
+		"a byte-order mark":        {"\ufeff" + phrase, extra},
+		"UTF-16":                   {"\xff\xfe" + strings.Repeat("a\x00!\x00", 16), extra},
+		"JSON":                     {`{"secret": "` + phrase + `"}`, extra},
+		"a no-break space":         {"a\u00a0" + phrase, "non-ASCII"},
+		"a variable":               {"KEY=" + phrase, extra},
+		"random bytes":             {random, ""},
+		"random bytes, last is LF": {random[1:] + "\n", ""},
+		"random bytes and CRLF":    {random + "\r\n", extra},
+	} {
+		k, err := parseKeyFile([]byte(tt.file))
+		if err != nil || !strings.Contains(k.warning, tt.want) || (k.warning == "") != (tt.want == "") {
+			t.Errorf("%s: got %q, %v, want %q", name, k.warning, err, tt.want)
 		}
 	}
 }

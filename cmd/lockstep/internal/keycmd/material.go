@@ -3,6 +3,7 @@ package keycmd
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -151,13 +152,14 @@ If the material is on an offline machine, use 'lockstep key import-parameters' a
 			if err != nil {
 				return err
 			}
+			if k.warning != "" && k.mayFit(describeSpec(cmd.Context(), c, args[0])) { // A refusal explains itself.
+				a.Say("Warning: " + k.warning + " To correct a finished import, use a new key.")
+			}
+
 			o.request.ImportToken = answer.ImportToken
 			err = cli.Call(cmd.Context(), a.App, c, (*client.Client).ImportKeyMaterial, &o.request, describeMaterial)
 			if kms.CodeOf(err) == kms.CodeIncorrectKeyMaterial {
 				return adviseConversion(cmd, args[0], file, explainMismatch(cmd.Context(), c, args[0], k, err))
-			}
-			if warning := textWarning(k); err == nil && warning != "" {
-				fmt.Fprintln(a.Err, "warning:", warning)
 			}
 			return o.adviseRepeat(err)
 		},
@@ -282,13 +284,17 @@ func (a commands) publicKey() *cobra.Command {
 	var format, file string
 	cmd := &cobra.Command{
 		Use: "public-key KEY", Short: "Print the public key of an asymmetric key", Args: cli.Exactly("KEY"),
-		Long: "Prints the public key of an asymmetric key as a PEM or DER SubjectPublicKeyInfo.\n\n" + cli.KeyHelp,
+		Long: `Prints the public key of an asymmetric key as a PEM or DER SubjectPublicKeyInfo,
+or as a JSON Web Key (JWK) whose "kid" is its SHA-256 thumbprint.
+
+` + cli.KeyHelp,
 		Example: `  lockstep key public-key alias/signer --out signer.pub.pem
-  lockstep key public-key alias/signer --format der --out signer.pub.der`,
+  lockstep key public-key alias/signer --format der --out signer.pub.der
+  lockstep key public-key alias/signer --format jwk`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]
-			if err := checkFormat(format); err != nil {
-				return err
+			if format != "jwk" && checkFormat(format) != nil {
+				return cli.UsageErrorf("--format must be pem, der or jwk, not %q", format)
 			}
 			c, err := a.Connect()
 			if err != nil {
@@ -299,6 +305,11 @@ func (a commands) publicKey() *cobra.Command {
 				return err
 			}
 			encoded := encodePublicKey(format, answer.PublicKey)
+			if format == "jwk" {
+				if encoded, err = encodeJWK(answer); err != nil {
+					return err
+				}
+			}
 			if file == "" && !a.WantsJSON() {
 				_, err = a.Out.Write(encoded) // Write the raw bytes, because table formatting would corrupt DER.
 				return err
@@ -313,7 +324,8 @@ func (a commands) publicKey() *cobra.Command {
 			})
 		},
 	}
-	formatFlag(cmd, &format)
+	cmd.Flags().StringVar(&format, "format", "pem", "public key format: pem, der or jwk")
+	cli.Complete(cmd, "format", []string{"pem", "der", "jwk"})
 	cmd.Flags().StringVar(&file, "out", "", "file for the public key (default: standard output)")
 	cli.GrantTokenVar(cmd, &r.GrantTokens)
 	return cli.Calls(cmd, "GetPublicKey")
@@ -336,6 +348,15 @@ func encodePublicKey(format string, der []byte) []byte {
 		return der
 	}
 	return publicKeyPEM(der)
+}
+
+func encodeJWK(answer *kms.GetPublicKeyAnswer) ([]byte, error) {
+	if answer.JWK == nil {
+		return nil, fmt.Errorf("the node returned no JWK for this %s key: ML-KEM keys have none, and nodes before "+
+			"release 8 return none; use --format pem", answer.KeySpec)
+	}
+	encoded, err := json.Marshal(answer.JWK)
+	return append(encoded, '\n'), err
 }
 
 // writeFile refuses to replace a private key, which a program may be using, and keeps anything else.

@@ -7,8 +7,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -44,10 +47,7 @@ func adviseConversion(cmd *cobra.Command, key, file string, err error) error {
 // explainMismatch adds to the cluster's refusal what the file holds, which the cluster does not tell. It adds nothing
 // if the material has the right form, and is refused for being other material than the key had.
 func explainMismatch(ctx context.Context, c *client.Client, key string, k keyFile, refusal error) error {
-	var spec kms.KeySpec // It stays empty if the caller may not describe the key.
-	if answer, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: key}); err == nil {
-		spec = answer.Key.KeySpec
-	}
+	spec := describeSpec(ctx, c, key)
 	switch {
 	case k.spec != "" && k.spec != spec:
 		return fmt.Errorf("the file contains a private key of key spec %s: %w", k.spec, refusal)
@@ -74,6 +74,23 @@ func explainMismatch(ctx context.Context, c *client.Client, key string, k keyFil
 		refusal)
 }
 
+// describeSpec returns the spec of a key, or "" if the caller may not describe the key.
+func describeSpec(ctx context.Context, c *client.Client, key string) kms.KeySpec {
+	answer, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: key})
+	if err != nil {
+		return ""
+	}
+	return answer.Key.KeySpec
+}
+
+// mayFit reports whether the material has the right form for a spec, which may be unknown.
+func (k keyFile) mayFit(spec kms.KeySpec) bool {
+	if spec == kms.SymmetricDefault {
+		return len(k.material) == symmetricBytes
+	}
+	return spec == "" || spec == k.spec || fitsHMAC(spec, len(k.material))
+}
+
 const symmetricBytes = 32
 
 func fitsHMAC(spec kms.KeySpec, size int) bool {
@@ -81,22 +98,51 @@ func fitsHMAC(spec kms.KeySpec, size int) bool {
 	return err == nil && size >= bits/8
 }
 
-// textWarning returns a warning if an HMAC key looks like other bytes in hex or base64, or else "". Many HMAC keys are
-// meant to be such text, so it is neither decoded nor refused.
-func textWarning(k keyFile) string {
-	trimmed := bytes.TrimSpace(k.material)
-	form, remedy := "hex", "xxd -r -p"
-	if _, err := hex.DecodeString(string(trimmed)); err != nil {
-		form, remedy = "base64", "openssl base64 -d -A"
-		if _, err := cli.DecodeBase64(trimmed); err != nil || k.spec != "" {
-			return ""
-		}
+// privateKeyBoundary matches the BEGIN and END lines of private keys, also of damaged ones, which parsePEM skips.
+var privateKeyBoundary = regexp.MustCompile(`(BEGIN|END) [A-Z0-9 -]*PRIVATE KEY`)
+
+// severalKeysWarning returns a warning if PEM text has more than one private key, or else "".
+func severalKeysWarning(content []byte) string {
+	const linesPerKey = 2
+	if len(privateKeyBoundary.FindAll(content, linesPerKey+1)) <= linesPerKey {
+		return ""
 	}
-	return fmt.Sprintf("The file looks like %s, and was NOT decoded: the key material is the file's %d bytes, "+
-		"including any line ending. To use the decoded bytes, create a new key, and import the output of '%s' into "+
-		"that key.",
-		form, len(k.material), remedy)
+	return "the file contains more than one private key, and only the first readable one is imported. To import " +
+		"another, put it into a file of its own."
 }
+
+// rawWarning returns a warning if the bytes of a symmetric key look like an encoding of the key, or include what an
+// editor or a shell adds. Many HMAC keys are meant to be such text, so it is neither changed nor refused.
+func rawWarning(file []byte) string {
+	decoded, err := text.Decode(file)
+	isText := err == nil && utf8.Valid(decoded) && !bytes.ContainsFunc(decoded, func(r rune) bool {
+		return unicode.IsControl(r) && !unicode.IsSpace(r)
+	})
+	bare := bytes.Trim(decoded, " \t\r\n\"'")
+	// A random key may end with any byte, but its length is a multiple of 4.
+	hasLineEnding := bytes.HasSuffix(file, []byte("\n")) && len(file)%4 != 0
+
+	const undecoded = "the file looks like %s, and is NOT decoded: the key material is the file's %d bytes, " +
+		"including any line ending. To use the decoded bytes, decode the file first, for example with '%s'."
+	switch {
+	case isText && hexText.Match(bare):
+		return fmt.Sprintf(undecoded, "hex", len(file), "xxd -r -p")
+	case isText && base64Text.Match(bare):
+		return fmt.Sprintf(undecoded, "base64", len(file), "openssl base64 -d -A")
+	case isText && (len(bare) != len(file) || bytes.ContainsAny(bare, "\r\n=\"")), hasLineEnding:
+		return fmt.Sprintf("all %d bytes of the file are the key material, including any line endings, spaces, "+
+			"quotes, NAME= or byte-order mark. To leave those out, save only the key, as 'printf %%s' does.", len(file))
+	case isText && utf8.RuneCount(file) != len(file):
+		return "the file is text with non-ASCII characters, whose bytes are the key material. Another editor or " +
+			"system may encode the same text as other bytes."
+	}
+	return ""
+}
+
+var (
+	hexText    = regexp.MustCompile(`^((0x)?[0-9a-fA-F]{2}[\s:,-]*)+$`)
+	base64Text = regexp.MustCompile(`^([\w+/-]+\s*\n\s*)*[\w+/-]+={0,2}$`) // also base64url, which has no padding
+)
 
 // encodedSymmetricKey recognizes a symmetric key that was saved as text. Such text is not decoded without being asked,
 // because the same characters are also a valid HMAC key.

@@ -57,7 +57,7 @@ re-encryption failed. To retry the failures, pass that output to --lines.`,
 			if (lines == "") == (len(files) == 0) {
 				return cli.UsageErrorf("specify either files or --lines")
 			}
-			if e.context, err = cli.ParseContext(pairs); err != nil {
+			if e.context, err = a.ParseContext(pairs); err != nil {
 				return err
 			}
 			if err := e.connect(cmd.Context()); err != nil {
