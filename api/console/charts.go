@@ -110,7 +110,8 @@ func keyTimeline(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rota
 			shown = shown[earlier:]
 		}
 		for _, r := range shown {
-			add("Rotated", strings.ToLower(humanize(r.RotationType)), r.RotationDate, "past")
+			how := strings.ToLower(humanize(r.RotationType))
+			add(fmt.Sprintf("Rotated to version %d", r.KeyVersion), how, r.RotationDate, "past")
 		}
 	}
 	last := k.LastUse

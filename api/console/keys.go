@@ -194,8 +194,7 @@ func changeKey(v *visit) error {
 		return v.change(kms.OpCancelKeyDeletion, key, page,
 			"The deletion was canceled. The key stays disabled until you enable it.")
 	case "rotate":
-		return v.change(kms.OpRotateKeyOnDemand, key, page,
-			"The key was rotated. Existing ciphertexts can still be decrypted.")
+		return rotateKey(v, key, page)
 	case "schedule":
 		return v.change(kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: id, RotationPeriodInDays: &days}, page, "Automatic rotation is on.")
 	case "unschedule":
@@ -224,4 +223,21 @@ func changeKey(v *visit) error {
 			"The grant was revoked.")
 	}
 	return errUnknownForm()
+}
+
+func rotateKey(v *visit, key *kms.KeyRequest, page string) error {
+	a, err := call[kms.KeyAnswer](v, kms.OpRotateKeyOnDemand, key)
+	if err != nil {
+		return err
+	}
+
+	current := "Version " + strconv.Itoa(a.Key.CurrentKeyVersion) + " is now current."
+	if len(a.Key.WaitingVersions) > 0 {
+		current = "Version " + strconv.Itoa(a.Key.CurrentKeyVersion) + " stays current until the other sites have " +
+			"the new one."
+	}
+	v.showEquivalent(kms.OpRotateKeyOnDemand, key)
+	v.redirect(page, flashMessage{Same: v.Same,
+		Text: "The key was rotated. " + current + " Existing ciphertexts can still be decrypted."})
+	return nil
 }
