@@ -194,10 +194,76 @@ func followRESTPage(t *testing.T, c *setupCluster) []string {
 	if said := asUser("echo invoice >invoice.pdf\n" + signing[1]); !slices.Equal(said, []string{"Verified", "OK"}) {
 		t.Errorf("the signature: %q", said)
 	}
+	t.Run("SHA-512", func(t *testing.T) {
+		sha512 := strings.NewReplacer("P256", "P521", "sha256", "sha512", "SHA_256", "SHA_512", "tls", "p521").Replace
+		bash(t, c.dir, c.env(), sha512(signing[0]))
+		bash(t, c.dir, user, connecting[2]+sha512(signing[1])+`[ -n "$signed" ]`)
+	})
+	t.Run("JWT", func(t *testing.T) { followJWTRecipe(t, c, user) })
 	if said := refusal("api /v1/keys -d {}"); !strings.Contains(said, "access_denied") {
 		t.Errorf("the user creates a key: %q", said)
 	}
 	return user
+}
+
+// verifyJWT defines 'verify TOKEN', which prints the subject of a token that PyJWT accepts with a key of jwks.json.
+const verifyJWT = `verify() { /usr/bin/python3 -c '
+import sys, jwt
+header = jwt.get_unverified_header(sys.argv[1])
+key = jwt.PyJWKSet.from_json(open("jwks.json").read())[header["kid"]]
+print(jwt.decode(sys.argv[1], key.key, algorithms=[header["alg"]])["sub"])' "$1"; }
+`
+
+// followJWTRecipe signs a token with each algorithm that PyJWT knows.
+func followJWTRecipe(t *testing.T, c *setupCluster, user []string) {
+	if exec.Command("/usr/bin/python3", "-c", "import jwt, cryptography").Run() != nil {
+		need.Missing(t, "PyJWT is missing (apt-get install python3-jwt python3-cryptography)")
+	}
+	create := manual.Blocks(t, restPage, "Signing")[0]
+	sign := manual.Blocks(t, restPage, "Connecting")[2] + manual.Blocks(t, restPage, "JSON Web Tokens")[0]
+	for spec, algorithms := range map[string]map[string]string{
+		"ECC_NIST_P256":         {"ES256": "ECDSA_SHA_256"},
+		"ECC_NIST_P384":         {"ES384": "ECDSA_SHA_384"},
+		"ECC_NIST_P521":         {"ES512": "ECDSA_SHA_512"},
+		"ECC_SECG_P256K1":       {"ES256K": "ECDSA_SHA_256"},
+		"ECC_NIST_EDWARDS25519": {"EdDSA": "ED25519_SHA_512"},
+		"RSA_2048": {"RS256": "RSASSA_PKCS1_V1_5_SHA_256", "RS384": "RSASSA_PKCS1_V1_5_SHA_384",
+			"RS512": "RSASSA_PKCS1_V1_5_SHA_512", "PS256": "RSASSA_PSS_SHA_256", "PS384": "RSASSA_PSS_SHA_384",
+			"PS512": "RSASSA_PSS_SHA_512"},
+	} {
+		bash(t, c.dir, c.env(), strings.NewReplacer("tls", spec, "ECC_NIST_P256", spec).Replace(create))
+		for alg, algorithm := range algorithms {
+			script := strings.NewReplacer("%2Ftls", "%2F"+spec, "ES256", alg, "ECDSA_SHA_256", algorithm).Replace(sign)
+			script += verifyJWT + `jq '{keys: [.jwk]}' <<<"$public" >jwks.json; verify "$token"`
+			if said := bash(t, c.dir, user, script); said != "shop\n" {
+				t.Errorf("%s: PyJWT read the subject %q, want shop", alg, said)
+			}
+		}
+	}
+	followSigningKeyReplacement(t, c, user, sign)
+}
+
+// followSigningKeyReplacement checks after each step which tokens the published keys accept.
+func followSigningKeyReplacement(t *testing.T, c *setupCluster, user []string, sign string) {
+	steps := manual.Blocks(t, docs+"operations/rotation.md", "Signing keys")
+	newToken := func() string { return bash(t, c.dir, user, sign+`printf %s "$token"`) }
+	accepted := func(token string) bool {
+		return bash(t, c.dir, nil, verifyJWT+"verify "+token+" || true") == "shop\n"
+	}
+
+	keyIDs := bash(t, c.dir, c.env(), steps[0]+`echo "old=$old new=$new"`)
+	keyIDs = keyIDs[strings.LastIndex(keyIDs, "old="):]
+	before := newToken()
+	bash(t, c.dir, c.env(), keyIDs+steps[1])
+	after := newToken()
+	if !accepted(before) || !accepted(after) {
+		t.Error("with both keys published, a token is refused")
+	}
+
+	bash(t, c.dir, c.env(), keyIDs+steps[2])
+	if gotOld, gotNew := accepted(before), accepted(after); gotOld || !gotNew {
+		t.Errorf("at the end, the old token is accepted: %t, and the new: %t; want only the new", gotOld, gotNew)
+	}
 }
 
 // A dev folder keeps its access key and keys in a Git clone, which has neither its file modes nor its empty folders,
