@@ -21,7 +21,7 @@ from typing import Any
 
 # The table is orders(id INTEGER PRIMARY KEY, ciphertext TEXT, key_version INTEGER), with ciphertexts in base64.
 STALE = "FROM orders WHERE ciphertext IS NOT NULL AND (key_version IS NULL OR key_version < ?)"
-SELECT = f"SELECT id, ciphertext {STALE} AND id > ? ORDER BY id LIMIT 500"
+SELECT = f"SELECT id, CAST(ciphertext AS TEXT) {STALE} AND id > ? ORDER BY id LIMIT 500"
 # Comparing the ciphertext keeps the job from overwriting a value that the application has written in the meantime.
 UPDATE = "UPDATE orders SET ciphertext = ?, key_version = ? WHERE id = ? AND ciphertext = ?"
 
@@ -81,6 +81,7 @@ def main() -> None:
     if len(sys.argv) != 4 or not sys.argv[3].isdigit():
         sys.exit("usage: reencrypt.py DATABASE KEY VERSION")
     db = sqlite3.connect(sys.argv[1], timeout=60)
+    db.text_factory = lambda raw: raw.decode(errors="replace")  # A damaged row must fail alone.
     key = sys.argv[2]
     version = int(sys.argv[3])
 

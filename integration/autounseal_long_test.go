@@ -50,6 +50,12 @@ func TestAutoUnseal(t *testing.T) {
 		!strings.Contains(said, "aws-kms:arn:aws:kms:us-east-1:000000000000:key/"+key) {
 		t.Error(said)
 	}
+
+	// As docs/operations/rotation.md says, repeating the command lets the other cluster retire the old key version.
+	provider := &rekeying{t: t, c: other}
+	provider.mustRun("lockstep key rotate "+key, nil)
+	r.mustRun(add[0]+" --wait all --addr "+nodes[0].APIAddr, r.c.Shares)
+	provider.mustRun("lockstep key rotation retire --before 2 --yes "+key, nil)
 	r.powerCut()
 	serve()
 	if said := r.mustRun(add[2], nil); !strings.Contains(said, "ready on 3 of 3 nodes") {

@@ -131,6 +131,10 @@ func TestAfterALeak(t *testing.T) {
 	early := derive()
 	expect("before", true, early, first)
 	expect("before", true, leaked, first)
+	l.mustRun("lockstep key create --alias orders --wait all", nil)
+	// The attacker can make such a ciphertext at any time.
+	forged, err := c.Client().Encrypt(background(t), &kms.EncryptRequest{KeyID: "alias/orders", Plaintext: []byte("x")})
+	check(t, err)
 	old, cluster := l.materialsIn(filepath.Join(t.TempDir(), "leaked.backup"))
 
 	stolen.Kill()
@@ -157,13 +161,27 @@ func TestAfterALeak(t *testing.T) {
 	l.byThePage("role secret-id create", "ROLE", "app")
 	l.byThePage("role secret-id delete", "ROLE", "app", "ACCESSOR", l.member(secretID, "accessor"))
 	l.byThePage("role revoke-sessions", "ROLE", "app")
+	l.byThePage("key rotate KEY --wait all", "KEY", "orders")
+	moved, err := down.Client().ReEncrypt(background(t),
+		&kms.ReEncryptRequest{KeyID: "alias/orders", CiphertextBlob: forged.CiphertextBlob})
+	check(t, err)
+	l.byThePage("key rotation retire KEY --before N --wait all",
+		"KEY", "orders --yes", "N", fmt.Sprint(moved.KeyVersion))
+	for _, n := range c.Nodes {
+		_, err := n.Client().Decrypt(background(t), &kms.DecryptRequest{CiphertextBlob: forged.CiphertextBlob})
+		if kms.CodeOf(err) != kms.CodeKeyDisabled {
+			t.Errorf("the leaked version at %s: got %v, want %s", n.Name, err, kms.CodeKeyDisabled)
+		}
+		_, err = n.Client().Decrypt(background(t), &kms.DecryptRequest{CiphertextBlob: moved.CiphertextBlob})
+		check(t, err)
+	}
 	l.byThePage("key rotate alias/aws/kv")
 	l.mustRun("lockstep secret put kv/db password=new --wait all", nil)
 	for _, all := range []credentials{leaked, early, late} {
 		expect("at the end", false, all, down)
 	}
-	if now, _ := l.materialsIn(filepath.Join(t.TempDir(), "last.backup")); len(now) != len(old)+1 {
-		t.Errorf("the key of the secrets was not rotated: %d versions, and %d before", len(now), len(old))
+	if now, _ := l.materialsIn(filepath.Join(t.TempDir(), "last.backup")); len(now) != len(old)+2 {
+		t.Errorf("got %d key versions after two rotations, want %d", len(now), len(old)+2)
 	}
 	l.decrypts()
 }

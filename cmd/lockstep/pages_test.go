@@ -43,6 +43,12 @@ func validateCommandLine(line string, whole bool) error {
 		return err
 	}
 	cli.AcceptDays(cmd)
+	for i := 1; i < len(rest); i++ {
+		flag := cmd.Flags().Lookup(strings.TrimPrefix(rest[i-1], "--"))
+		if flag != nil && flag.Value.Type() == "int" && numberPlaceholder.MatchString(rest[i]) {
+			rest[i] = "1"
+		}
+	}
 	if err := cmd.ParseFlags(rest); errors.Is(err, pflag.ErrHelp) {
 		return nil
 	} else if err != nil {
@@ -54,6 +60,9 @@ func validateCommandLine(line string, whole bool) error {
 	}
 	return nil
 }
+
+// numberPlaceholder matches a shell variable or a word in capitals, which a page may write for a number.
+var numberPlaceholder = regexp.MustCompile(`^(\$\w+|[A-Z]+)$`)
 
 // pages returns every documentation page of the repository, keyed by relative path.
 func pages(t *testing.T) map[string]string {
