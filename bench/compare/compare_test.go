@@ -128,6 +128,16 @@ func TestSelectRows(t *testing.T) {
 	}
 }
 
+func TestOpenBaosRowWithoutItsProgram(t *testing.T) {
+	rows, err := options{rows: "*"}.available(slices.Clone(allRows))
+	if err != nil || len(rows) != len(allRows)-1 || slices.Contains(names(rows), baoRow) {
+		t.Errorf("got %v, %v, want every row but %s", names(rows), err, baoRow)
+	}
+	if _, err := (options{rows: "batch," + baoRow}).available(nil); err == nil {
+		t.Errorf("%s was accepted without -bao", baoRow)
+	}
+}
+
 func TestRowsBesideARelease(t *testing.T) {
 	rows, err := selectRows("minimal,mac,encrypt-tls", 5)
 	want := []string{"mac@5", "mac", "encrypt-tls@5", "encrypt-tls"}

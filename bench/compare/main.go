@@ -18,6 +18,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +36,7 @@ type options struct {
 	duration    time.Duration
 	basePort    int
 	envFile     string
+	bao         string
 	release     int // the earlier release that is the baseline, or 0
 }
 
@@ -48,6 +51,7 @@ func main() {
 	flag.IntVar(&o.basePort, "base-port", 28000, "first of the 253 ports that the servers may use")
 	flag.StringVar(&o.envFile, "env-file", "",
 		"use the running cluster that wrote this file, except for rows that need other settings")
+	flag.StringVar(&o.bao, "bao", os.Getenv("LOCKSTEP_BAO"), "OpenBao's program, for the row "+baoRow)
 	previous := flag.Bool("earlier", false, "compare each row with the previous release instead of its baseline")
 	flag.IntVar(&o.release, "release", 0, "like -earlier, but with the release of this number")
 	flag.Parse()
@@ -65,6 +69,9 @@ func run(ctx context.Context, dir string, o options) error {
 	}
 	rows, err := selectRows(o.rows, o.release)
 	if err != nil {
+		return err
+	}
+	if rows, err = o.available(rows); err != nil {
 		return err
 	}
 	servers := &servers{dir: dir, options: o}
@@ -94,6 +101,17 @@ func run(ctx context.Context, dir string, o options) error {
 	}
 	fmt.Print("\n", results)
 	return nil
+}
+
+// available drops OpenBao's row if there is no program, unless -rows names that row.
+func (o options) available(rows []row) ([]row, error) {
+	if o.bao != "" {
+		return rows, nil
+	}
+	if slices.Contains(strings.Split(o.rows, ","), baoRow) {
+		return nil, errors.New("the row " + baoRow + " needs -bao PROGRAM")
+	}
+	return slices.DeleteFunc(rows, func(r row) bool { return r.server == openBao }), nil
 }
 
 // turn returns which of n rows is measured at position i of a round.

@@ -114,10 +114,60 @@ func getSecret(ctx context.Context, s *server) (request, error) {
 // encryptBatch returns the maker of a batch with the given number of distinct encryption contexts.
 func encryptBatch(contexts int) requestMaker {
 	return func(_ context.Context, s *server) (request, error) {
-		return s.restBatch("/v1/keys/"+s.key+"/encrypt-batch", func(i int) string {
-			return fmt.Sprintf(`{"plaintext":%q,"encryption_context":{"purpose":"bench-%d"}}`, plaintext, i%contexts)
-		}), nil
+		return s.encryptBatchUnder(s.key, contexts), nil
 	}
+}
+
+func (s *server) encryptBatchUnder(key string, contexts int) request {
+	return s.restBatch("/v1/keys/"+key+"/encrypt-batch", func(i int) string {
+		return fmt.Sprintf(`{"plaintext":%q,"encryption_context":{"purpose":"bench-%d"}}`, plaintext, i%contexts)
+	})
+}
+
+// reEncryptBatch is like encryptBatch. It rotates a key of its own, so that the other rows are not affected.
+func reEncryptBatch(contexts int) requestMaker {
+	return func(ctx context.Context, s *server) (request, error) {
+		key, err := s.createKey(ctx, "{}")
+		if err != nil {
+			return request{}, err
+		}
+
+		path := "/v1/keys/" + key
+		var old struct {
+			Results [batchSize]struct{ Ciphertext string }
+		}
+		if err := s.post(ctx, path+"/encrypt-batch", s.encryptBatchUnder(key, contexts).body, &old); err != nil {
+			return request{}, err
+		}
+
+		err = s.post(ctx, path+"/rotate", "{}", &struct{}{})
+		return s.restBatch(path+"/re-encrypt-batch", func(i int) string {
+			return fmt.Sprintf(`{"ciphertext":%q,"encryption_context":{"purpose":"bench-%d"}}`,
+				old.Results[i].Ciphertext, i%contexts)
+		}), err
+	}
+}
+
+// baoRewrapBatch uses a key without derivation, which is OpenBao's default and its cheapest kind.
+func baoRewrapBatch(ctx context.Context, s *server) (request, error) {
+	if err := s.vault.Call(ctx, "/v1/sys/mounts/transit", `{"type":"transit"}`, nil); err != nil {
+		return request{}, err
+	}
+
+	var old struct {
+		Data struct {
+			Results [batchSize]struct{ Ciphertext string } `json:"batch_results"`
+		}
+	}
+	items := batchItems(func(int) string { return `{"plaintext":"` + plaintext + `"}` })
+	if err := s.vault.Call(ctx, "/v1/transit/encrypt/bench", `{"batch_input":`+items+`}`, &old); err != nil {
+		return request{}, err
+	}
+
+	err := s.vault.Call(ctx, "/v1/transit/keys/bench/rotate", "{}", nil)
+	items = batchItems(func(i int) string { return `{"ciphertext":"` + old.Data.Results[i].Ciphertext + `"}` })
+	return request{url: s.URL + "/v1/transit/rewrap/bench", body: `{"batch_input":` + items + `}`,
+		headers: []string{"X-Vault-Token: " + s.vault.Token}, batch: true}, err
 }
 
 func decryptBatch(_ context.Context, s *server) (request, error) {

@@ -32,6 +32,8 @@ type row struct {
 // requestMaker creates what a request needs on the server, such as a key, and returns the request.
 type requestMaker func(context.Context, *server) (request, error)
 
+const baoRow = "rewrap-bao"
+
 // allRows lists the rows in the order in which they are measured. Cheap rows stand close to their baseline, because
 // drift in the machine's speed distorts their ratios most. Unless a comment says otherwise, a request goes to the REST
 // door of a follower in a cluster of three nodes, with Basic authentication, lease check, authorization and audit
@@ -63,6 +65,11 @@ var allRows = []row{
 	{name: "batch-contexts", baseline: "minimal", request: encryptBatch(batchSize)},
 	{name: "batch-decrypt", baseline: "minimal", request: decryptBatch},
 	{name: "batch-data-key", baseline: "minimal", request: dataKeyBatch},
+
+	// These move 100 ciphertexts from version 1 of a key to version 2. OpenBao is one node with an audit file.
+	{name: "rewrap", baseline: "batch", request: reEncryptBatch(1)},
+	{name: baoRow, baseline: "rewrap", server: openBao, request: baoRewrapBatch},
+	{name: "rewrap-contexts", baseline: "batch-contexts", request: reEncryptBatch(batchSize)},
 
 	// These show how long a client waits that is alone, as a script or Terraform is.
 	{name: "one-encrypt", request: encrypt, oneClient: true},
@@ -118,7 +125,7 @@ func besideRelease(rows []row, release int) (pairs []row, err error) {
 	}
 
 	for _, now := range rows {
-		if now.server == floor || now.server == tlsFloor {
+		if now.server == floor || now.server == tlsFloor || now.server == openBao {
 			continue
 		}
 		then := row{name: fmt.Sprint(now.name, "@", release), server: now.server + earlier, request: now.request,

@@ -29,6 +29,8 @@ const (
 
 	// Added to the kind of a cluster, earlier gives the same cluster of an earlier release.
 	earlier
+
+	openBao = earlier + tlsCluster + 1 // one node of OpenBao, whose ports follow those of the last cluster
 )
 
 // servers starts and stops the servers of a run.
@@ -54,6 +56,12 @@ func (all *servers) start(ctx context.Context, rows []row) (err error) {
 	}
 	for _, r := range rows {
 		if all.running[r.server] != nil {
+			continue
+		}
+		if r.server == openBao {
+			if err := all.startBao(ctx); err != nil {
+				return err
+			}
 			continue
 		}
 		cluster, err := all.startCluster(ctx, r.server)
@@ -92,6 +100,17 @@ func (all *servers) startFloor(ctx context.Context) error {
 	all.running[floor] = &server{Node: lab.Node{URL: "http://" + address, PID: p.PID()}}
 	all.running[tlsFloor] = &server{Node: lab.Node{URL: "https://" + tlsAddress, PID: p.PID()},
 		tls: all.certificate.Client}
+	return nil
+}
+
+func (all *servers) startBao(ctx context.Context) error {
+	b := &lab.Bao{Program: all.bao, Dir: all.dir, BasePort: all.port(openBao), Nodes: 1}
+	all.stops = append(all.stops, b.Close)
+	if err := b.Start(ctx); err != nil {
+		return err
+	}
+
+	all.running[openBao] = &server{Node: lab.Node{URL: b.URL, PID: b.PIDs[0]}, vault: b.API}
 	return nil
 }
 
@@ -138,10 +157,11 @@ func (all *servers) program(kind serverKind) (string, error) {
 	return testcluster.BuildRelease(root, testcluster.Commits[all.release])
 }
 
-// server is a process that is measured: bench/floor, or a follower of a cluster.
+// server is a process that is measured: bench/floor, OpenBao, or a follower of a cluster.
 type server struct {
 	lab.Node
-	tls *tls.Config // nil for plain HTTP
+	tls   *tls.Config // nil for plain HTTP
+	vault lab.API     // set only for OpenBao
 
 	// The remaining fields are set only for a follower.
 	cluster    *lab.Cluster
