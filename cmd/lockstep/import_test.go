@@ -23,6 +23,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
+// rawKey is a symmetric key that causes no warning.
+var rawKey = strings.Repeat("\x01", 32)
+
 var wrappingKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
 
 // importer returns a fake node and its wrapping key.
@@ -177,18 +180,19 @@ func TestImportRefusesHere(t *testing.T) {
 		"--wrapping-algorithm", "RSAES_OAEP_SHA_256")
 	try(strings.Repeat("x", 9000), "contains 9000 bytes, but a symmetric key")
 	try("", "contains 0 bytes")
-	try(strings.Repeat("\x01", 32), `"ROT13" is not supported by this command`, "--wrapping-algorithm", "ROT13")
+	try(rawKey, `"ROT13" is not supported by this command`, "--wrapping-algorithm", "ROT13")
 	n.answers[kms.OpGetParametersForImport] = &kms.GetParametersForImportAnswer{PublicKey: []byte("no key")}
-	try(strings.Repeat("\x01", 32), "not readable")
+	try(rawKey, "not readable")
 	ec, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	spki, _ := x509.MarshalPKIXPublicKey(&ec.PublicKey)
 	n.answers[kms.OpGetParametersForImport] = &kms.GetParametersForImportAnswer{PublicKey: spki}
-	try(strings.Repeat("\x01", 32), "not an RSA key")
+	try(rawKey, "not an RSA key")
 	n.refuse = map[*kms.Operation]error{kms.OpGetParametersForImport: kms.Errorf(kms.CodeInvalidState, "It is enabled.")}
-	try(strings.Repeat("\x01", 32), "It is enabled.")
+	try(rawKey, "It is enabled.")
 	n, _ = importer(t)
 	n.refuse = map[*kms.Operation]error{kms.OpImportKeyMaterial: kms.Errorf(kms.CodeIncorrectKeyMaterial, "It is other material.")}
-	if code, _, stderr := lockstep(t, serve(t, n), strings.Repeat("\x01", 32), "key", "import", "k", "--material", "-"); code != 1 || !strings.Contains(stderr, "other material") {
+	code, _, stderr := lockstep(t, serve(t, n), rawKey, "key", "import", "k", "--material", "-")
+	if code != 1 || !strings.Contains(stderr, "other material") {
 		t.Errorf("%d %q", code, stderr)
 	}
 }
@@ -201,7 +205,8 @@ func TestImportExpires(t *testing.T) {
 	for text, wait := range map[string]time.Duration{"30d": 30 * 24 * time.Hour, "90m": 90 * time.Minute} {
 		n.calls = nil
 		before := time.Now().Add(wait).Truncate(time.Second)
-		if code, _, stderr := lockstep(t, env, strings.Repeat("\x01", 32), "key", "import", "k", "--material", "-", "--expires", text); code != 0 {
+		code, _, stderr := lockstep(t, env, rawKey, "key", "import", "k", "--material", "-", "--expires", text)
+		if code != 0 {
 			t.Fatal(stderr)
 		}
 		r := n.calls[1].Request.(*kms.ImportKeyMaterialRequest)

@@ -23,7 +23,11 @@ func TestAContextThatIsNotUTF8GivesAWarning(t *testing.T) {
 
 func TestAFailedDecryptionNamesTheKeyOfTheCiphertext(t *testing.T) {
 	id, _ := kms.KeyIDBytes(testKey)
-	ciphertext := append(append([]byte{1, 1}, id[:]...), make([]byte, material.Overhead)...)
+	key, err := material.Open(kms.SymmetricDefault, make([]byte, 32))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ciphertext, _ := key.Encrypt(nil, id, 1, nil, []byte("x"))
 	denied := kms.Errorf(kms.CodeAccessDenied, "The ciphertext refers to a key that does not exist.")
 	env := serve(t, &node{refuse: map[*kms.Operation]error{kms.OpDecrypt: denied, kms.OpReEncrypt: denied}})
 	for _, command := range []string{"decrypt", "re-encrypt k"} {

@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/material"
 )
 
 // commands builds the commands of this package.
@@ -184,16 +183,26 @@ With --key, a ciphertext under any other key is refused. Asymmetric keys require
 // withCiphertextKey adds the key ID from a ciphertext's header to the cluster's refusal. The cluster does not say which
 // key is missing, and the user needs its ID to recover it. The header does not tell the two forms of an ID apart.
 func withCiphertextKey(err error, ciphertext []byte) error {
-	header, notOurs := material.ParseHeader(ciphertext)
-	if err == nil || notOurs != nil || cli.IsTransient(err) || kms.CodeOf(err) == kms.CodeUnauthenticated {
+	key, hasHeader := headerKeyID(ciphertext)
+	if err == nil || !hasHeader || cli.IsTransient(err) || kms.CodeOf(err) == kms.CodeUnauthenticated {
 		return err
 	}
-	id, multiRegionID := kms.KeyIDFromBytes(header.KeyID), kms.MultiRegionIDFromBytes(header.KeyID)
+	id, multiRegionID := kms.KeyIDFromBytes(key), kms.MultiRegionIDFromBytes(key)
 	if strings.Contains(err.Error(), id) || strings.Contains(err.Error(), multiRegionID) {
 		return err
 	}
 	return fmt.Errorf("%w; the ciphertext names the key %s (or %s, if it is a multi-Region key)",
 		err, id, multiRegionID)
+}
+
+// headerKeyID reads the header of a symmetric ciphertext, which service/material defines: the format version, the
+// algorithm (1, or 2 for an external key store) and the key ID. It also reads a ciphertext that was cut off.
+func headerKeyID(ciphertext []byte) (id [16]byte, ok bool) {
+	const start = 2
+	if len(ciphertext) < start+len(id) || ciphertext[0] != 1 || (ciphertext[1] != 1 && ciphertext[1] != 2) {
+		return id, false
+	}
+	return [16]byte(ciphertext[start:]), true
 }
 
 func (a commands) reEncrypt() *cobra.Command {
