@@ -326,8 +326,11 @@ func TestRSAEncryption(t *testing.T) {
 			t.Errorf("%v, want %s", err, text)
 		}
 
-		// An invalid ciphertext gets the same error as it would for a symmetric key.
-		_, reference := decrypt(symmetric, "", servicetest.FlipBit(symmetricBlob, len(symmetricBlob)-1), context)
+		// Every invalid ciphertext gets the same error, which names the causes that RSA has.
+		_, reference := decrypt(rsaKey.KeyID, a, servicetest.FlipBit(blob, 0), nil)
+		if text := fmt.Sprint(reference); !strings.Contains(text, "MGF1") || strings.Contains(text, "context") {
+			t.Errorf("got %s, want MGF1 among the causes, and no encryption context", text)
+		}
 		otherAlgorithm := kms.RSAESOAEPSHA1
 		if a == otherAlgorithm {
 			otherAlgorithm = kms.RSAESOAEPSHA256
