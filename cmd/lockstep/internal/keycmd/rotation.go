@@ -44,8 +44,7 @@ func rotated(k *kms.KeyMetadata) string {
 		return "Rotated the key."
 	}
 
-	return fmt.Sprintf("Rotated the key to version %d. Earlier versions still decrypt until they are retired.",
-		k.CurrentKeyVersion)
+	return fmt.Sprintf("Rotated the key to version %d. The rotation retires no earlier version.", k.CurrentKeyVersion)
 }
 
 func describeVersions(w io.Writer, k *kms.KeyMetadata) {
