@@ -61,7 +61,7 @@ def post(path: str, body: dict[str, Any]) -> dict[str, Any]:
     sys.exit(f"No node served the request. {problem}")
 
 
-def move(db: sqlite3.Connection, key: str, rows: list[tuple[int, str]]) -> int:
+def move(db: sqlite3.Connection, key: str, version: int, rows: list[tuple[int, str]]) -> int:
     """Re-encrypts one batch, reports the rows that fail, and returns the number of updated rows."""
     items = [{"ciphertext": old, "encryption_context": context(row_id)} for row_id, old in rows]
     results = post(f"/v1/keys/{urllib.parse.quote(key, safe='')}/re-encrypt-batch", {"items": items})["results"]
@@ -70,6 +70,8 @@ def move(db: sqlite3.Connection, key: str, rows: list[tuple[int, str]]) -> int:
     for (row_id, old), result in zip(rows, results):
         if "error" in result:
             print(f"row {row_id}: {result['error']['code']}: {result['error']['message']}", file=sys.stderr)
+        elif result["key_version"] < version:
+            sys.exit(f"{key} encrypts with version {result['key_version']}, not {version}. Rotate it first.")
         else:
             updates.append((result["ciphertext"], result["key_version"], row_id, old))
 
@@ -80,7 +82,7 @@ def move(db: sqlite3.Connection, key: str, rows: list[tuple[int, str]]) -> int:
 def main() -> None:
     if len(sys.argv) != 4 or not sys.argv[3].isdigit():
         sys.exit("usage: reencrypt.py DATABASE KEY VERSION")
-    db = sqlite3.connect(sys.argv[1], timeout=60)
+    db = sqlite3.connect(f"file:{urllib.parse.quote(sys.argv[1])}?mode=rw", uri=True, timeout=60)  # It must exist.
     db.text_factory = lambda raw: raw.decode(errors="replace")  # A damaged row must fail alone.
     key = sys.argv[2]
     version = int(sys.argv[3])
@@ -88,10 +90,10 @@ def main() -> None:
     moved = 0
     last_id = float("-inf")
     while rows := db.execute(SELECT, (version, last_id)).fetchall():
-        moved += move(db, key, rows)
+        moved += move(db, key, version, rows)
         last_id = rows[-1][0]
 
-    # Counting again also finds rows that a lagging node or a slow writer has left under an old version.
+    # Counting again also finds rows that a slow writer has left under an old version.
     (left,) = db.execute(f"SELECT count(*) {STALE}", (version,)).fetchone()
     print(f"{moved} rows moved, {left} left below version {version}")
     sys.exit(1 if left else 0)

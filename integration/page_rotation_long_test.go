@@ -205,10 +205,14 @@ func TestRotationJobSkipsBadRows(t *testing.T) {
 		UPDATE orders SET ciphertext = '' WHERE id = 2;
 		UPDATE orders SET ciphertext = x'ff00fe' WHERE id = 3;
 		UPDATE orders SET ciphertext = (SELECT ciphertext FROM intact WHERE id = 4) WHERE id = 600;`)
-	variables := append(s.hire(s.block("user create")), s.rotate())
-	job := s.block("python3 reencrypt.py")
+	variables, job := s.hire(s.block("user create")), s.block("python3 reencrypt.py")
+	said, err := s.command(job, append(variables, "n=2")...).CombinedOutput()
+	if err == nil || !strings.Contains(string(said), "Rotate it first") {
+		t.Errorf("before the rotation, got %v: %s", err, said)
+	}
 
-	said, err := s.command(job, variables...).CombinedOutput()
+	variables = append(variables, s.rotate())
+	said, err = s.command(job, variables...).CombinedOutput()
 	for _, want := range []string{"row 1: ", "row 2: ", "row 3: ", "row 600: ", "1196 rows moved, 4 left"} {
 		if err == nil || !strings.Contains(string(said), want) {
 			t.Errorf("got %v: %s\nwant a failure with %q", err, said, want)

@@ -150,7 +150,7 @@ func describePermissions(op *kms.Operation) string {
 	if op.Foreign {
 		said += " Accepts a key of another account if it is named by its ARN."
 	}
-	if op.Revokes {
+	if waitsByDefault(op) {
 		said += " By default, the response waits up to 2 seconds for every node to see the change. See `wait`. If a " +
 			"site is unreachable and may still be serving requests, the response has `awaiting_sites`, a list of " +
 			"AwaitedSite."
@@ -198,7 +198,7 @@ func (g *generator) operation(rt wire.Route) object {
 		headers = responseHeaders(wire.HeaderIndex, headerWarning)
 		g.addMember(rt.Answer, "skipped_versions", reflect.TypeFor[[]int]())
 	}
-	if rt.Operation != nil && rt.Operation.Revokes {
+	if rt.Operation != nil && waitsByDefault(rt.Operation) {
 		maps.Copy(headers, responseHeaders(wire.HeaderUnconfirmed))
 	}
 	success := object{"description": "The request succeeded.", "headers": headers}
@@ -509,3 +509,5 @@ func (g *generator) schema(t reflect.Type) object {
 		return object{"type": "integer"}
 	}
 }
+
+func waitsByDefault(op *kms.Operation) bool { return op.Revokes || op == kms.OpRotateKeyOnDemand }

@@ -38,7 +38,7 @@ var removals = []struct {
 			"recover the material from an earlier backup with `lockstep operator snapshot merge FILE --key KEY`."},
 	{[]string{"key rotation retire"},
 		"The command asks for confirmation unless you pass `--yes`. No key material is destroyed. To accept all " +
-			"versions again, run `lockstep key rotation retire KEY --before 1`."},
+			"versions again without confirmation, run `lockstep key rotation retire KEY --before 1`."},
 	{[]string{"secret delete"},
 		"To make the deleted versions readable again, run `lockstep secret undelete`."},
 	{[]string{"secret destroy", "secret destroy-all"},

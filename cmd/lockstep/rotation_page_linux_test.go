@@ -47,6 +47,7 @@ func TestRetirementAfterAFileHasMoved(t *testing.T) {
 	s.ok("seq 100000 > backup.tar; lockstep file encrypt app --in backup.tar --out whole.age; lockstep key rotate app")
 	s.ok("head -c 200000 whole.age > backup.tar.age")
 	s.fails(move)
+	s.fails("test -e backup-new.tar.age")
 
 	s.ok("cp whole.age backup.tar.age")
 	s.ok(move)
@@ -61,7 +62,7 @@ func TestRetirementKeepsSecretsReadable(t *testing.T) {
 	s.ok("lockstep key rotation retire app --before 2 --yes")
 	s.ok("lockstep secret get kv/db", "first")
 
-	s.ok(strings.NewReplacer("NAME", "kv/db", "LATEST", "1").Replace(commandToMove(t, "Secrets")))
+	s.ok(strings.NewReplacer("NAME", "kv/db", "--version N", "--version 1").Replace(commandToMove(t, "Secrets")))
 	s.ok("lockstep secret get kv/db --version 2", "first")
 	s.ok("lockstep secret list --key app", "kv/db")
 }

@@ -55,7 +55,16 @@ func TestRotationCommandsWorkWithoutThePermissionForUses(t *testing.T) {
 func TestRetireNamesTheOtherRegions(t *testing.T) {
 	root := newRootWith(t, servicetest.TwoRegions)
 	root.does("key create --alias app --multi-region", "key replicate app eu-west-1", "key rotate app")
-	root.gets(0, "key rotation retire app --yes", "--before 2 --region eu-west-1")
+	root.gets(0, "key rotation list app", "covers only us-east-1")
+	root.gets(0, "key rotation retire app --yes --wait all", "--before 2 --wait all --region eu-west-1")
+}
+
+func TestRetireDoesNotSilentlyLowerTheMinimum(t *testing.T) {
+	root := newRoot(t)
+	root.does("key create --alias app", "key rotate app", "key rotate app", "key rotation retire app --yes")
+	root.gets(0, "key rotation retire app --before 3", "Versions below 3 are retired")
+	root.gets(1, "key rotation retire app --before 2", "accept retired versions again")
+	root.gets(0, "key rotation retire app --before 2 --yes", "lowered from 3 to 2")
 }
 
 func TestRotationEnableKeepsThePeriodOrWarns(t *testing.T) {

@@ -53,7 +53,7 @@ func (v *View) DecryptAt(now func() int64, k *Key, version uint32, open func(*ma
 			"has expired or was deleted. That material was added to the version when a backup or another node's data "+
 			"was merged into the cluster. Import the material again with 'lockstep key import'.",
 			version, k.ARN, expired.ID)
-	case err == ErrNotFound && k.ImportsRotations() && int(version) >= k.MinDecryption:
+	case err == ErrNotFound && k.ImportsRotations():
 		return v.decryptSkipped(k, version, open)
 	}
 	return plaintext, own, err

@@ -74,7 +74,8 @@ func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
 	return serveBatch(r, q.Items, func(b *batch, item *kms.DecryptItem, out *kms.BatchResult) (*itemGroup, error) {
 		s := decryptSource(&kms.DecryptRequest{CiphertextBlob: item.CiphertextBlob, EncryptionContext: item.EncryptionContext})
 		header, _ := material.ParseHeader(s.ciphertext) // checkDecryptInput rejects a ciphertext without a header.
-		p := b.group(header.KeyID, s.context, checkDecryptInput(r, s), func(*itemGroup) (*catalog.Key, error) {
+		key := itemKey{header.KeyID, true}
+		p := b.group(key, s.context, checkDecryptInput(r, s), func(*itemGroup) (*catalog.Key, error) {
 			return sourceKey(r, s)
 		})
 		p.keyUnknown = p.resource.ARN == ""
@@ -99,7 +100,8 @@ func reEncryptBatch(r *gate.Request, q *kms.ReEncryptBatchRequest) (any, error) 
 		}
 
 		header, _ := material.ParseHeader(s.ciphertext) // checkDecryptInput rejects a ciphertext without a header.
-		p := b.group(header.KeyID, s.context, checkDecryptInput(r, s), func(p *itemGroup) (*catalog.Key, error) {
+		key := itemKey{header.KeyID, s.key == ""}
+		p := b.group(key, s.context, checkDecryptInput(r, s), func(p *itemGroup) (*catalog.Key, error) {
 			return p.allowReEncrypt(r, s)
 		})
 		p.keyUnknown = p.sourceResource.ARN == ""
@@ -154,14 +156,20 @@ type batch struct {
 	groupsByID map[groupID]*itemGroup
 	// allowedForAnyContext maps a key id to a group whose authorization did not depend on the encryption context: no
 	// policy or grant read it. The authorization is valid for any context, so later groups with the same key reuse it.
-	allowedForAnyContext map[[16]byte]*itemGroup
+	allowedForAnyContext map[itemKey]*itemGroup
 	groups               []*itemGroup // all groups, ordered by their first item
 	context              []byte       // canonical encryption context of the current item
 }
 
+// itemKey is the key of an item. The zero value stands for the key named in the request.
+type itemKey struct {
+	id           [16]byte
+	inCiphertext bool
+}
+
 type groupID struct {
-	key     [16]byte // key id; zero for the key named in the request
-	context string   // encryption context in canonical form
+	key     itemKey
+	context string // encryption context in canonical form
 }
 
 // itemGroup holds the authorization decision for one key and encryption context, and the outcome of the items that
@@ -189,7 +197,7 @@ type itemGroup struct {
 func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (
 	*itemGroup, error)) (any, error) {
 	b := &batch{r: r, groupsByID: make(map[groupID]*itemGroup, len(items)),
-		allowedForAnyContext: map[[16]byte]*itemGroup{}}
+		allowedForAnyContext: map[itemKey]*itemGroup{}}
 	answer := &kms.BatchAnswer{Results: make([]kms.BatchResult, len(items))}
 	defer func() { r.SetParts(auditParts(r, b.groups)) }() // A call that fails halfway is audited too.
 	for i := range items {
@@ -229,14 +237,14 @@ func (p *itemGroup) countFailure(e *kms.Error) {
 
 // groupForRequestKey returns the item group for the key named in the request and the given context.
 func (b *batch) groupForRequestKey(context map[string]string, malformed error) *itemGroup {
-	return b.group([16]byte{}, context, malformed, func(*itemGroup) (*catalog.Key, error) {
+	return b.group(itemKey{}, context, malformed, func(*itemGroup) (*catalog.Key, error) {
 		return keyForEncryption(b.r, b.r.Op.Action, kms.AlgorithmSymmetricDefault, context)
 	})
 }
 
 // group returns the item group for a key and an encryption context. It calls decide the first time that it sees the
 // pair. A malformed item gets its own group, without an authorization decision.
-func (b *batch) group(key [16]byte, context map[string]string, malformed error,
+func (b *batch) group(key itemKey, context map[string]string, malformed error,
 	decide func(*itemGroup) (*catalog.Key, error)) *itemGroup {
 	canonical, err := material.AppendContext(b.context[:0], context)
 	if b.context = canonical; err != nil {

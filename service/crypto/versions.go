@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -60,6 +61,9 @@ func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*
 	case errors.Is(err, catalog.ErrNotFound):
 		err = errInvalidCiphertext()
 	case err != nil:
+	case int(m.Version) < k.MinDecryption: // A restore has given the material another number than the ciphertext's.
+		secret.Wipe(plaintext)
+		return nil, m, errRetired(r, k, m.Version)
 	case r.Op == kms.OpReEncrypt:
 		r.NoteMaterial(k, m, gate.Source)
 	default: // A retirement also ends the verification of the Vault API's HMACs, so that counts too.

@@ -26,6 +26,8 @@ type Change struct {
 	AnswerAfter func() any
 	// Audit holds the audit events of a change that is passed to Commit. The default is Request.StateChanged.
 	Audit []*audit.Record
+	// Details is for the audit event of a scheduled step.
+	Details []audit.Pair
 
 	BeyondLimit bool // whether the change may add to the keys of a full account
 

@@ -53,6 +53,7 @@ func retireVersions(r *gate.Request, q *kms.RetireKeyVersionsRequest) (*gate.Cha
 	}
 
 	r.NoteInt("minDecryptionVersion", max(before, 1))
+	r.NoteInt("previousMinDecryptionVersion", max(k.MinDecryption, 1))
 	changed := k.Key
 	changed.MinDecryption = before
 	if before <= 1 {

@@ -1,7 +1,9 @@
 package keys_test
 
 import (
+	"bytes"
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -191,4 +193,58 @@ func TestVersionUsageComesFromEveryNode(t *testing.T) {
 	if age := kms.Time(p.Now()).Sub(u.KnownSince); age > time.Minute || u.Versions[0].LastDecrypt != nil {
 		t.Errorf("got uses known for %s, want them known only since the unsealing", age)
 	}
+}
+
+func TestVersionUsageIsUnknownUntilAMemberLeft(t *testing.T) {
+	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	key, _ := rotatedTwice(t, alice)
+	b, err := w.Service.Background(t.Context())
+	servicetest.Want(t, "a request", err, "")
+	defer b.Release()
+
+	w.Advance(time.Hour)
+	left := w.Now()
+	_, err = b.Commit(t.Context(), func() (*gate.Change, error) {
+		c := &gate.Change{Event: "audit.anchored"}
+		return c, c.Put(b, b.View.IDs().AuditAnchor("removed"),
+			&kms.AuditAnchor{Schema: 1, Node: "removed", Seed: make([]byte, 32), Signed: left})
+	})
+	servicetest.Want(t, "the anchor of a former member", err, "")
+
+	// Only the cluster's clock is driven, so without the anchor the uses would count from just before this time.
+	w.Advance(time.Second)
+	since := servicetest.LastUsage(t, w.Node, w.Alice, key).VersionUsage.KnownSince
+	if now := kms.Time(w.Now()); since.Before(now) {
+		t.Errorf("got uses known since %s, want %s, because the member may have served until then", since, now)
+	}
+}
+
+func TestRetiringFollowsImportedMaterialToItsNumberAfterARestore(t *testing.T) {
+	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	key := alice.NewKey(t, servicetest.ExternalKey).KeyID
+	alice.BeginImport(t, key).Complete(t, servicetest.RandomBytes(32))
+	rotateTo := func(material []byte) {
+		alice.BeginImport(t, key).Complete(t, material, asNew)
+		alice.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
+	}
+
+	var saved bytes.Buffer
+	servicetest.Want(t, "the backup", w.State().WriteSnapshot(&saved), "")
+	second := servicetest.RandomBytes(32)
+	rotateTo(second)
+	stored := &kms.DecryptRequest{CiphertextBlob: alice.Encrypt(t, key)}
+	servicetest.Restore(t, w.Cluster, saved.Bytes())
+	servicetest.Want(t, "the restore", w.Catalog.WaitOpened(t.Context(), math.MaxInt64), kms.CodeSealed)
+	w.Node.Unseal()
+
+	rotateTo(second)
+	servicetest.Want(t, "retiring the first material", retire(alice, key, nil), "")
+	current := alice.Describe(t, key).CurrentKeyVersion
+	if got := alice.Must(t, kms.OpDecrypt, stored).(*kms.DecryptAnswer).KeyVersion; got != current || got == 2 {
+		t.Errorf("got version %d, want the material's new number %d", got, current)
+	}
+
+	rotateTo(servicetest.RandomBytes(32))
+	servicetest.Want(t, "retiring the second material", retire(alice, key, nil), "")
+	w.WantRefused(t, "the stored ciphertext", alice, kms.OpDecrypt, stored, kms.CodeKeyDisabled)
 }

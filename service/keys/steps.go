@@ -23,8 +23,7 @@ type Step struct {
 	Key    *catalog.Key
 	Change string // event name of the transaction
 	Event  string // event name of the audit record; "" for an intermediate step
-	// Plan may leave the details of the audit record in Change.Answer.
-	Plan func(*gate.Request, *gate.Change, *catalog.Key) error
+	Plan   func(*gate.Request, *gate.Change, *catalog.Key) error
 }
 
 // ExpireStep returns the step that destroys the imported material with the given id.
@@ -65,7 +64,7 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		return err
 	}
 
-	c.Answer = audit.Texts("previousKeyMaterialId", k.Current().ID, "currentKeyMaterialId", changed.Newest().ID)
+	c.Details = audit.Texts("previousKeyMaterialId", k.Current().ID, "currentKeyMaterialId", changed.Newest().ID)
 	return nil
 }
 

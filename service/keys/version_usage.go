@@ -44,7 +44,7 @@ func versionUsage(r *gate.Request, k *catalog.Key) (*kms.VersionUsage, error) {
 	earlier := slices.DeleteFunc(slices.Concat(k.Materials, k.Merged), func(m kms.Material) bool {
 		return m.ID == current.ID || m.Waits()
 	})
-	if k.Spec != kms.SymmetricDefault || len(earlier) == 0 {
+	if k.Spec != kms.SymmetricDefault || len(earlier) == 0 || r.Call.Door == gate.AWSDoor { // AWS has no such field.
 		return nil, nil
 	}
 	slices.SortStableFunc(earlier, func(a, b kms.Material) int { return cmp.Compare(a.Version, b.Version) })
@@ -54,7 +54,12 @@ func versionUsage(r *gate.Request, k *catalog.Key) (*kms.VersionUsage, error) {
 		return nil, err
 	}
 
-	since, last := trackedSince(r, k, usesLostUntil(r)), map[decryptionKind]catalog.Decryption{}
+	departed, err := lastDeparture(r, answers, silent)
+	if err != nil {
+		return nil, err
+	}
+
+	since, last := trackedSince(r, k, max(usesLostUntil(r), departed)), map[decryptionKind]catalog.Decryption{}
 	for _, a := range answers {
 		since = max(since, r.LogNow()-a.Tracked.Milliseconds())
 		for _, d := range a.Last {
@@ -72,6 +77,21 @@ func versionUsage(r *gate.Request, k *catalog.Key) (*kms.VersionUsage, error) {
 			LastReEncrypt: decryptionEntry(r, kms.OpReEncrypt, last[decryptionKind{m.ID, true}])})
 	}
 	return u, nil
+}
+
+// lastDeparture returns until when a node that is no longer a member may have served. Its audit anchor outlives its
+// membership, and is renewed every minute until then.
+func lastDeparture(r *gate.Request, answers []decryptionsAnswer, silent []string) (until int64, err error) {
+	anchors, err := r.View.AuditAnchors()
+	for _, a := range anchors {
+		clear(a.Seed)
+		hasAnswered := slices.ContainsFunc(answers, func(d decryptionsAnswer) bool { return d.Node == a.Node })
+		if !hasAnswered && !slices.Contains(silent, a.Node) {
+			until = max(until, a.Signed+time.Minute.Milliseconds())
+		}
+	}
+
+	return min(until, r.LogNow()), err
 }
 
 type decryptionKind struct {

@@ -159,7 +159,7 @@ func runStep(ctx context.Context, r *gate.Request, raw [16]byte) (done bool, err
 
 // stepEvent returns the audit event of a step.
 func stepEvent(r *gate.Request, s keys.Step, c *gate.Change) *audit.Record {
-	details, _ := c.Answer.([]audit.Pair)
+	details := c.Details
 	switch s.Event {
 	case "":
 		return r.StateChanged(c, audit.Resource{ARN: s.Key.ARN, AccountID: r.Scope.Account, Type: gate.TypeKey})

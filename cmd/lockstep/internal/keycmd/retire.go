@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -48,94 +49,132 @@ It applies to one region of a multi-Region key. Managed keys cannot be retired.
 			return cli.UsageErrorf("--before must be at least 1")
 		}
 
-		c, err := a.Connect()
-		if err == nil && !yes && before != 1 {
-			err = a.confirmRetirement(cmd.Context(), c, r)
-		}
-		if err != nil {
-			return err
-		}
-		return cli.Call(cmd.Context(), a.App, c, a.retire, r, describeKey)
+		return a.retire(cmd, r, yes)
 	}
 	return cli.Calls(a.WriteFlags(cmd), "DisableKey", "EnableKey", "DescribeKey", "GetKeyLastUsage")
 }
 
-// confirmRetirement shows what r would retire, and asks. It fixes the version in r, so that a rotation in between does
-// not retire more than the user has agreed to.
-func (a commands) confirmRetirement(ctx context.Context, c *client.Client, r *kms.RetireKeyVersionsRequest) error {
-	which := "the versions below the current one"
-	described, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.KeyID})
-	if err != nil && kms.CodeOf(err) != kms.CodeAccessDenied {
+func (a commands) retire(cmd *cobra.Command, r *kms.RetireKeyVersionsRequest, confirmed bool) error {
+	ctx := cmd.Context()
+	c, err := a.Connect()
+	if err != nil {
 		return err
 	}
+
+	var was *kms.KeyMetadata // nil if the caller may not describe the key
+	described, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.KeyID})
 	if err == nil {
-		k := &described.Key
-		current := k.CurrentKeyVersion
-		if current > 0 && len(k.WaitingVersions) == 0 { // Otherwise the node has more to say.
-			r.Before = cmp.Or(r.Before, &current)
-			if *r.Before > current {
-				return fmt.Errorf("--before cannot be above the key's latest version, which is %d", current)
-			}
-		}
-		if retiresNothing(k, r.Before) {
-			return nil
+		was = &described.Key
+	} else if kms.CodeOf(err) != kms.CodeAccessDenied {
+		return err
+	}
+
+	isUndo := r.Before != nil && *r.Before == 1
+	if !confirmed && !isUndo {
+		if err := a.confirmRetirement(ctx, c, r, was); err != nil {
+			return err
 		}
 	}
+
+	retire := func(c *client.Client, ctx context.Context, r *kms.RetireKeyVersionsRequest, o ...client.Option) (
+		*kms.KeyAnswer, error) {
+		answer, err := c.RetireKeyVersions(ctx, r, o...)
+		if phrase.IsOlderNode(err, "") {
+			return nil, errors.New("nothing was retired, because the node predates release 8: use an upgraded node")
+		}
+		if err == nil {
+			a.remarkRetired(was, &answer.Key, cmd.Flag("wait").Value.String())
+		}
+		return answer, err
+	}
+	return cli.Call(ctx, a.App, c, retire, r, describeKey)
+}
+
+// confirmRetirement asks before r changes the minimum of k. It fixes the version in r, so that a rotation in between
+// does not retire more than the user has agreed to.
+func (a commands) confirmRetirement(ctx context.Context, c *client.Client, r *kms.RetireKeyVersionsRequest,
+	k *kms.KeyMetadata) error {
+	if k == nil {
+		return a.askToRetire(ctx, c, r)
+	}
+
+	current, oldest := k.CurrentKeyVersion, max(k.MinDecryptionVersion, 1)
+	if current > 0 && len(k.WaitingVersions) == 0 {
+		r.Before = cmp.Or(r.Before, &current)
+	}
+	hasOneVersion := k.KeySpec != kms.SymmetricDefault && k.PinnedVersion == 0
+	switch {
+	case k.KeyManager == kms.ManagerAWS, hasOneVersion, r.Before != nil && *r.Before == oldest:
+		return nil // The node refuses it, or changes nothing.
+	case r.Before != nil && *r.Before < oldest:
+		return a.ask(struct{}{}, func(io.Writer) {},
+			fmt.Sprintf("accept retired versions again, from version %d on", *r.Before))
+	case len(k.WaitingVersions) > 0:
+		return errors.New("nothing was retired, because a new version waits for the other sites: see 'lockstep " +
+			"operator site status'")
+	case current > 0 && *r.Before > current:
+		return fmt.Errorf("--before cannot be above the key's latest version, which is %d", current)
+	}
+
+	return a.askToRetire(ctx, c, r)
+}
+
+// askToRetire shows the last uses of the versions that r would retire, and asks.
+func (a commands) askToRetire(ctx context.Context, c *client.Client, r *kms.RetireKeyVersionsRequest) error {
+	action := "retire the versions below the current one"
 	if r.Before != nil {
-		which = fmt.Sprint("the versions below ", *r.Before)
+		action = fmt.Sprint("retire the versions below ", *r.Before)
 	}
 
 	uses := readVersionUses(ctx, c, r.KeyID)
 	isAffected := func(v kms.VersionUse) bool { return !v.Retired && (r.Before == nil || v.KeyVersion < *r.Before) }
-	preview := func(w io.Writer) {
+	return a.ask(uses, func(w io.Writer) {
 		uses.print(w, isAffected)
-		fmt.Fprintf(w, "\n%s %s\n", mayProtectData, readLate)
-	}
+		fmt.Fprintf(w, "\n%s %s\n\n", mayProtectData, readLate)
+	}, action)
+}
+
+// ask returns nil if the user agrees to an action. A script gets the facts as its output, and an error.
+func (a commands) ask(facts any, show func(io.Writer), action string) error {
 	if !a.CanAsk() {
-		err := a.Print(uses, preview)
-		return cmp.Or(err, fmt.Errorf("nothing was retired: pass --yes to retire %s", which))
+		err := a.Print(facts, show)
+		return cmp.Or(err, errors.New("nothing was changed: pass --yes to "+action))
 	}
 
-	a.Show(preview)
-	agreed, err := a.Confirm("\n", "retire "+which)
+	a.Show(show)
+	agreed, err := a.Confirm("", action)
 	if err == nil && !agreed {
-		return errors.New("nothing was retired")
+		return errors.New("nothing was changed")
 	}
 	return err
 }
 
-// retiresNothing reports whether a node would refuse the minimum, or would accept no fewer versions afterwards.
-func retiresNothing(k *kms.KeyMetadata, before *int) bool {
-	if k.KeyManager == kms.ManagerAWS {
-		return true
-	}
-	return before != nil && *before <= max(k.MinDecryptionVersion, 1)
-}
-
-// retire calls RetireKeyVersions, and says what is left to do.
-func (a commands) retire(c *client.Client, ctx context.Context, r *kms.RetireKeyVersionsRequest, o ...client.Option) (
-	*kms.KeyAnswer, error) {
-	answer, err := c.RetireKeyVersions(ctx, r, o...)
-	if err != nil {
-		return nil, err
-	}
-
-	k := &answer.Key
+// remarkRetired says what has changed, and what is left to do. was is nil if the key's earlier state is unknown.
+func (a commands) remarkRetired(was, k *kms.KeyMetadata, wait string) {
 	before := max(k.MinDecryptionVersion, 1)
-	if before == 1 {
+	switch {
+	case before == 1:
 		a.Remark("No version is retired: all versions of the key decrypt.")
-	} else {
+	case was != nil && was.MinDecryptionVersion > before:
+		a.Remark(fmt.Sprintf("Warning: the minimum was lowered from %d to %d, so retired versions decrypt again.",
+			was.MinDecryptionVersion, before))
+	default:
 		a.Remark(fmt.Sprintf("Versions below %d are retired. To accept one again, repeat this command with its "+
 			"number in --before.", before))
 	}
 
-	if m := k.MultiRegionConfiguration; m != nil {
-		for _, other := range append(m.ReplicaKeys, m.PrimaryKey) {
-			if other.Region != k.Region {
-				a.Remark(fmt.Sprintf("Each region has its own minimum. Also run 'lockstep key rotation retire %s "+
-					"--before %d --region %s'.", k.KeyID, before, other.Region))
-			}
+	m := k.MultiRegionConfiguration
+	if m == nil {
+		return
+	}
+	command := fmt.Sprintf("lockstep key rotation retire %s --before %d", k.KeyID, before)
+	if wait != "" {
+		command += " --wait " + wait
+	}
+	for _, other := range append(m.ReplicaKeys, m.PrimaryKey) {
+		if other.Region != k.Region {
+			a.Remark(fmt.Sprintf("Each region has its own minimum. To set this one in %s, run '%s --region %[1]s'.",
+				other.Region, command))
 		}
 	}
-	return answer, nil
 }

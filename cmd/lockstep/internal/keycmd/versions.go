@@ -21,6 +21,8 @@ import (
 type versionUses struct {
 	Usage   *kms.VersionUsage `json:"version_usage,omitempty"`
 	Unknown string            `json:"version_usage_unknown,omitempty"` // why Usage is missing
+
+	onlyIn string // the region, if the key is also in others
 }
 
 func readVersionUses(ctx context.Context, c *client.Client, key string) versionUses {
@@ -31,10 +33,14 @@ func readVersionUses(ctx context.Context, c *client.Client, key string) versionU
 	case err != nil:
 		return versionUses{Unknown: strings.TrimSuffix(cli.OneLine(err), ".")}
 	case answer.VersionUsage == nil:
-		return versionUses{Unknown: "the node is older than release 8"}
+		return versionUses{Unknown: "the key has no earlier symmetric version, or the node predates release 8"}
 	}
 
-	return versionUses{Usage: answer.VersionUsage}
+	uses := versionUses{Usage: answer.VersionUsage}
+	if ref, err := kms.ParseKeyRef(answer.KeyID); err == nil && strings.HasPrefix(ref.ID, "mrk-") {
+		uses.onlyIn = ref.Scope.Region
+	}
+	return uses
 }
 
 // print shows the uses of the versions that pass a test.
@@ -58,6 +64,9 @@ func (u versionUses) print(w io.Writer, isShown func(kms.VersionUse) bool) {
 
 	fmt.Fprintf(w, "\nUses are known since %s. The audit log has earlier ones.\n",
 		u.Usage.KnownSince.UTC().Format(time.RFC3339))
+	if u.onlyIn != "" {
+		fmt.Fprintf(w, "This covers only %s. Check the key's other regions with --region.\n", u.onlyIn)
+	}
 	if silent := u.Usage.SilentNodes; len(silent) > 0 {
 		fmt.Fprintf(w, "Warning: uses are unknown on nodes that did not respond, are sealed or are older than "+
 			"release 8: %s.\n", strings.Join(silent, ", "))
