@@ -403,11 +403,7 @@ func appendOpenText(b []byte, s string, limit int) (_ []byte, whole bool) {
 	// one output byte, so that character is beyond the limit.
 	s = s[:min(len(s), max(limit, 0)+utf8.UTFMax)]
 	start := 0
-	for i := 0; i < len(s); {
-		if noEscape[s[i]] {
-			i++
-			continue
-		}
+	for i := plainPrefix(s); i < len(s); i += plainPrefix(s[i:]) {
 		r, size := rune(s[i]), 1
 		if r >= utf8.RuneSelf {
 			r, size = utf8.DecodeRuneInString(s[i:])
@@ -443,6 +439,16 @@ func appendOpenText(b []byte, s string, limit int) (_ []byte, whole bool) {
 		s, whole = s[:n], false
 	}
 	return append(b, s...), whole
+}
+
+// plainPrefix returns the number of bytes at the start of s that need no escaping.
+func plainPrefix(s string) int {
+	for i := range len(s) {
+		if !noEscape[s[i]] {
+			return i
+		}
+	}
+	return len(s)
 }
 
 // appendTime appends t as 2006-01-02T15:04:05.000Z.

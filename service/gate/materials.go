@@ -52,7 +52,7 @@ func (r *Request) appendMaterials(all []audit.Pair, part *Part) []audit.Pair {
 
 func (r *Request) appendRole(all []audit.Pair, role MaterialRole, part *Part) []audit.Pair {
 	field := materialFields[role]
-	ids := make([]string, 0, maxListedMaterials)
+	var ids []string
 	for _, u := range r.materials {
 		if u.role == role && part.covers(u) {
 			ids = append(ids, u.id)
