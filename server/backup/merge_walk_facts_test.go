@@ -68,6 +68,7 @@ func (all facts) differences(other facts) (found []fact) {
 
 // unobserved lists the response fields that are random, are statistics, or follow from other facts.
 var unobserved = strings.Fields(`ID LastUse RecentCallers LastFetchedAt LastFetchedBy AttachmentCount BoundaryCount
+	CurrentKeyVersion
 	CurrentKeyMaterialID OnDemandRotations NextRotationDate NextWriteDestroys KeptVersions VersionsAtRisk SecretsAtRisk
 	Enabled DefaultVersionID LastUsedAt LastRefusedAt`)
 
