@@ -68,9 +68,8 @@ func (all facts) differences(other facts) (found []fact) {
 
 // unobserved lists the response fields that are random, are statistics, or follow from other facts.
 var unobserved = strings.Fields(`ID LastUse RecentCallers LastFetchedAt LastFetchedBy AttachmentCount BoundaryCount
-	CurrentKeyVersion
 	CurrentKeyMaterialID OnDemandRotations NextRotationDate NextWriteDestroys KeptVersions VersionsAtRisk SecretsAtRisk
-	Enabled DefaultVersionID LastUsedAt LastRefusedAt`)
+	Enabled DefaultVersionID LastUsedAt LastRefusedAt CurrentKeyVersion`)
 
 // describe adds every field of the responses, so that future fields are covered too.
 func (all facts) describe(resource string, responses ...any) {
