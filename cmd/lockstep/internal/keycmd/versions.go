@@ -97,7 +97,8 @@ standard error, and needs the permission kms:GetKeyLastUsage. A node forgets
 these uses when it is sealed or stops, and reading a secret does not count.
 
 ` + cli.KeyHelp,
-		Example: "  lockstep key rotation list alias/app\n  lockstep key rotation list alias/app --all-material -o json"}
+		Example: "  lockstep key rotation list alias/app\n" +
+			"  lockstep key rotation list alias/app --all-material -o json"}
 	cmd.Flags().BoolVar(&all, "all-material", false, "also list the initial material and material pending rotation")
 	page := cli.Page{Limit: &r.Limit, Marker: &r.Marker}
 	cli.PageFlags(cmd, page)
