@@ -5,6 +5,7 @@
 package allow
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -55,7 +56,8 @@ func (c Change) Apply(r *names.Resolver) (*Result, error) {
 		return nil, err
 	}
 	had, rights, err := c.edit(r, asked)
-	for try := 1; try < maxTries && kms.CodeOf(err) == kms.CodeConflict; try++ {
+	// errors.Is also finds a conflict after a lost response. That write expected the old policy, so it cannot follow.
+	for try := 1; try < maxTries && errors.Is(err, &kms.Error{Code: kms.CodeConflict}); try++ {
 		had, rights, err = c.edit(r, asked)
 	}
 	if err != nil {

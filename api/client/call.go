@@ -299,7 +299,9 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 		doubted = doubted || (t.writes && leavesDoubt(err))
 		// If an earlier attempt on this node may have applied the write, keep that attempt's error. The caller must
 		// learn that the write may have happened, even if the retry was rejected.
-		inDoubt := mayHaveApplied(failed[n.index]) || (isBusy(err) && leavesDoubt(failed[n.index]))
+		earlier := failed[n.index]
+		unrecorded := kms.CodeOf(earlier) == kms.CodeAuditBlocked && !mayHaveApplied(err)
+		inDoubt := mayHaveApplied(earlier) || unrecorded || (isBusy(err) && leavesDoubt(earlier))
 		if !t.writes || !inDoubt {
 			failed[n.index] = err
 		}

@@ -187,11 +187,13 @@ func (u *Unanswered) Error() string {
 // been applied, because a rejection by another node does not rule that out. Then come the other error responses, and
 // last the transport errors, which have no error code.
 func (u *Unanswered) Unwrap() []error {
-	var answered, busy, silent []error
+	var unknown, unrecorded, answered, busy, silent []error
 	for _, n := range u.Nodes {
 		switch {
 		case kms.CodeOf(n.Err) == kms.CodeOutcomeUnknown:
-			answered = append([]error{n.Err}, answered...)
+			unknown = append([]error{n.Err}, unknown...)
+		case kms.CodeOf(n.Err) == kms.CodeAuditBlocked:
+			unrecorded = append(unrecorded, n.Err)
 		case !errors.As(n.Err, new(*Error)):
 			silent = append(silent, n.Err)
 		case isBusy(n.Err): // It says that nothing was changed, which another node's error may not.
@@ -200,7 +202,7 @@ func (u *Unanswered) Unwrap() []error {
 			answered = append(answered, n.Err)
 		}
 	}
-	return slices.Concat(answered, busy, silent)
+	return slices.Concat(unknown, unrecorded, answered, busy, silent)
 }
 
 // New returns a Client. It does not connect.

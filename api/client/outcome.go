@@ -121,15 +121,17 @@ func leavesDoubt(err error) bool {
 	return mayHaveApplied(err) || (answered && (e.Err.Reason == reasonNotANode || e.Err.Code == kms.CodeAuditBlocked))
 }
 
-// hidesOutcome reports whether a node can refuse a retry with err although an earlier attempt has been applied. That
-// attempt may itself have removed the caller's credentials or permission, or have gone to a newer node.
+// hidesOutcome reports whether a node can refuse a retry with err although an earlier attempt has been applied, or will
+// be. That attempt may itself have removed the caller's credentials or permission, have gone to a newer node, or wait
+// at a frozen node until a passing cause of the refusal is gone.
 func hidesOutcome(err error) bool {
 	e, answered := errors.AsType[*Error](err)
 	if !answered {
 		return false
 	}
 	switch e.Err.Code {
-	case kms.CodeUnauthenticated, kms.CodeAccessDenied, kms.CodeIndexNotReached, kms.CodeInternal:
+	case kms.CodeUnauthenticated, kms.CodeAccessDenied, kms.CodeIndexNotReached, kms.CodeInternal,
+		kms.CodeConflict, kms.CodeKeyStoreFailed, kms.CodeThrottled:
 		return true
 	}
 	return e.Err.Reason == reasonNotANode || olderNode.MatchString(e.Err.Message)

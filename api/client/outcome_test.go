@@ -126,13 +126,25 @@ func TestDoubtOutlastsLaterRefusals(t *testing.T) {
 		w.WriteHeader(http.StatusBadRequest)
 		fmt.Fprint(w, `{"error": {"code": "invalid_request", "message": "unknown member", "request_id": "r"}}`)
 	}
-	for i, answers := range [][]handler{{hangUp, older},
+	for i, answers := range [][]handler{{hangUp, older}, {hangUp, refuse(kms.CodeConflict)},
+		{hangUp, refuse(kms.CodeKeyStoreFailed)}, {refuse(kms.CodeAuditBlocked), refuse(kms.CodeThrottled)},
 		{refuse(kms.CodeAuditBlocked), refuse(kms.CodeSealed), refuse(kms.CodeUnauthenticated)}} {
 		n := newNode(t, func(n int, w http.ResponseWriter, q *http.Request) { answers[n-1](n, w, q) })
 		c := connect(t, client.Config{Addrs: []string{n.URL}, Attempts: 3})
 		_, err := c.CreateKey(t.Context(), &kms.CreateKeyRequest{})
 		wantCode(t, fmt.Sprint("case ", i), err, kms.CodeOutcomeUnknown)
 	}
+}
+
+// The message of audit_blocked can say that the change was made, whereas no_quorum says that nothing was.
+func TestUnrecordedChangeOutlastsLaterRefusals(t *testing.T) {
+	blocked := newNode(t, func(n int, w http.ResponseWriter, q *http.Request) {
+		refuse([]kms.Code{kms.CodeAuditBlocked, kms.CodeNoQuorum}[n-1])(n, w, q)
+	})
+	c := connect(t, client.Config{Addrs: []string{newNode(t, refuse(kms.CodeNoQuorum)).URL, blocked.URL}})
+
+	_, err := c.CreateKey(t.Context(), &kms.CreateKeyRequest{})
+	wantCode(t, "the write", err, kms.CodeAuditBlocked)
 }
 
 func TestSessionIsRenewedAfterADeadNode(t *testing.T) {
