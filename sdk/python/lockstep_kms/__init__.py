@@ -1,0 +1,631 @@
+"""A client of Lockstep's REST API that fails over between nodes.
+
+    client = Client.from_env()
+    encrypted = client.encrypt("alias/app", b"DE89 3704", {"customer": "17"})
+    client.decrypt(encrypted.ciphertext, {"customer": "17"})
+
+docs/integrations/rest.md has the settings and the retry rules.
+"""
+
+import base64
+import http.client
+import json
+import math
+import os
+import random
+import re
+import socket
+import ssl
+import threading
+import time
+import urllib.parse
+import uuid
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Any, TypeVar
+
+__all__ = ["BatchError", "Client", "DataKey", "Encrypted", "Error", "PublicKey", "Secret"]
+
+Context = Mapping[str, str] | None
+_Path = str | os.PathLike[str] | None
+_T = TypeVar("_T")
+
+_VARIABLES = ("addr cacert session_token access_key_id secret_access_key client_cert client_key role "
+              "web_identity_token_file account region site profile").split()
+
+# Routes are matched as "METHOD PATH". Any other GET is a read, and anything else is a write.
+_CRYPTO = re.compile(r"POST /v1/(random|(keys/[^/]+/)?((en|de|re-en)crypt|generate-data-key|sign|verify|generate-mac"
+                     r"|verify-mac|derive-shared-secret|(en|de)capsulate)(-batch|-without-plaintext)?)"
+                     r"|GET /v1/keys/[^/]+/get-public-key")
+_SLOW = re.compile(r"POST /v1/(keys/[^/]+/|policy/)?(generate-data-key-pair[^/]*|get-parameters-for-import|who-can"
+                   r"|(list|describe)-access)|GET /v1/(audit/events|sys/(destruction|locked-keys|snapshot))")
+_READ = re.compile(r"GET .*|POST /v1/(assume-role[^/]*|get-session-token|redeem-login|get-resources|policy/simulate)")
+_ONE_NODE = re.compile(r"\w+ /(metrics|v1/sys/(health|seal-status|init|unseal|seal|failover|collect.*"
+                       r"|snapshot/(restore|merge)))|POST /v1/sys/auto-unseal")
+_OPEN = re.compile(r"\w+ /v1/(assume-role-with-web-identity|redeem-login|openapi\.json"
+                   r"|sys/(health|seal-status|init|unseal|failover|collect.*|root-access-key))")
+_NOT_JSON = ("GET /metrics", "GET /v1/sys/snapshot")
+
+_MAY_LAST = ("conflict", "custom_key_store_failed", "issuer_unreachable")  # These get three attempts.
+_MAY_HAVE_APPLIED = ("outcome_unknown", "audit_blocked", "internal")
+_MAX_RESPONSE = 16 << 20
+_MAX_BATCH_BYTES = 60 << 10  # A node serves fewer requests at a time if they exceed 64 KiB.
+
+
+class Error(Exception):
+    """A failed call. status and request_id are None if there was no response."""
+
+    def __init__(self, code: str, message: str, status: int | None = None, request_id: str | None = None) -> None:
+        super().__init__(code, message)
+        self.code = code
+        self.message = message
+        self.status = status
+        self.request_id = request_id
+        self.idempotency_key: str | None = None  # With outcome_unknown, this key repeats the write safely.
+
+    def __str__(self) -> str:
+        details = [self.code, self.status and f"status {self.status}", self.request_id and f"request {self.request_id}"]
+        return f"{self.message} ({', '.join(str(detail) for detail in details if detail)})"
+
+
+class BatchError(Error):
+    """Some items of a batch failed. code is that of the first, and results has each item's result or Error."""
+
+    results: list[Any]
+
+
+@dataclass(frozen=True)
+class Encrypted:
+    ciphertext: bytes
+    key_id: str
+    key_version: int | None  # None for asymmetric keys
+
+
+@dataclass(frozen=True)
+class DataKey(Encrypted):
+    plaintext: bytes = field(repr=False)
+
+
+@dataclass(frozen=True)
+class PublicKey:
+    der: bytes
+    key_id: str
+    jwk: dict[str, str] | None
+
+
+@dataclass(frozen=True)
+class Secret:
+    value: bytes = field(repr=False)  # a JSON object
+    version: int
+
+    @property
+    def fields(self) -> dict[str, Any]:
+        return dict(json.loads(self.value))
+
+
+class Client:
+    """Calls one cluster. Create one client and share it: it is safe in threads and after a fork.
+
+    The arguments are the LOCKSTEP_ variables in lower case. timeout replaces the time limits of each attempt, and
+    retry_for is how long a call keeps trying. Both are in seconds."""
+
+    def __init__(self, addr: str | Sequence[str] = "", *, cacert: _Path = None, session_token: str | None = None,
+                 access_key_id: str | None = None, secret_access_key: str | None = None, client_cert: _Path = None,
+                 client_key: _Path = None, role: str | None = None, web_identity_token_file: _Path = None,
+                 account: str | None = None, region: str | None = None, site: str | None = None,
+                 profile: str | None = None, timeout: float | None = None, retry_for: float = 10) -> None:
+        if profile:
+            raise ValueError("only the lockstep command reads LOCKSTEP_PROFILE: unset it, and set LOCKSTEP_ADDR")
+        if site:
+            raise ValueError("this client does not support LOCKSTEP_SITE: unset it, and put the site's nodes first in "
+                             "LOCKSTEP_ADDR")
+
+        tls = _tls_context(cacert, client_cert, client_key)
+        addrs = addr.split(",") if isinstance(addr, str) else addr
+        self._nodes = [_Node(url, tls) for url in [url.strip() for url in addrs if url.strip()] or [""]]
+        self._timeout = timeout
+        self._retry_for = retry_for
+        self._headers = {"User-Agent": "lockstep-python", "Content-Type": "application/json"}
+        if account:
+            self._headers["Lockstep-Account"] = _printable(account, "LOCKSTEP_ACCOUNT")
+        if region:
+            self._headers["Lockstep-Region"] = _printable(region, "LOCKSTEP_REGION")
+
+        self._session = _Session("", math.inf, math.inf)
+        self._role = ""
+        self._token_file = web_identity_token_file or ""
+        if session_token:
+            self._session.header = "Bearer " + _printable(session_token, "LOCKSTEP_SESSION_TOKEN")
+        elif access_key_id or secret_access_key:
+            if not (access_key_id and secret_access_key):
+                raise ValueError("set both LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY")
+            self._session.header = "Basic " + _base64(f"{access_key_id}:{secret_access_key}".encode())
+        elif not client_cert:
+            if not (role and web_identity_token_file):
+                raise ValueError("set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY, or LOCKSTEP_ROLE and "
+                                 "LOCKSTEP_WEB_IDENTITY_TOKEN_FILE; under 'lockstep run', add --keep-credentials")
+            arn = f"arn:aws:iam::{account or '000000000000'}:role/{role.removeprefix('role/')}"
+            self._role = role if role.startswith("arn:") else arn
+            self._session = _Session("", 0, 0)
+
+        self._login_lock = threading.Lock()
+        self._pid = os.getpid()
+
+    @classmethod
+    def from_env(cls, **overrides: Any) -> "Client":
+        """Returns a client that the LOCKSTEP_ variables configure. It does not connect."""
+        settings: dict[str, Any] = {name: os.environ.get(f"LOCKSTEP_{name.upper()}", "") for name in _VARIABLES}
+        return cls(**settings | overrides)
+
+    def __repr__(self) -> str:
+        return f"Client({[node.url for node in self._nodes]})"
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Closes the idle connections. A later call opens new ones."""
+        for node in self._nodes:
+            node.close()
+
+    def encrypt(self, key: str, plaintext: bytes, context: Context = None, *,
+                algorithm: str | None = None) -> Encrypted:
+        body = _item(context, plaintext=_base64(plaintext), encryption_algorithm=algorithm)
+        return _encrypted(self.call("POST", _key_path(key, "encrypt"), body))
+
+    def decrypt(self, ciphertext: bytes, context: Context = None, *, key: str | None = None,
+                algorithm: str | None = None) -> bytes:
+        """Only an asymmetric ciphertext needs key and algorithm."""
+        body = _item(context, ciphertext=_base64(ciphertext), encryption_algorithm=algorithm)
+        return _plaintext(self.call("POST", "/v1/decrypt" if key is None else _key_path(key, "decrypt"), body))
+
+    def generate_data_key(self, key: str, context: Context = None, *, size: int = 32) -> DataKey:
+        body = _item(context, number_of_bytes=size)
+        return _data_key(self.call("POST", _key_path(key, "generate-data-key"), body))
+
+    def re_encrypt(self, key: str, ciphertext: bytes, context: Context = None, *,
+                   new_context: Context = None) -> Encrypted:
+        """Moves a ciphertext to the current version of key. It keeps its context, unless new_context is given."""
+        body = {"ciphertext": _base64(ciphertext), "source_encryption_context": dict(context or {}),
+                "destination_encryption_context": dict((context or {}) if new_context is None else new_context)}
+        return _encrypted(self.call("POST", _key_path(key, "re-encrypt"), body))
+
+    def encrypt_batch(self, key: str, items: Iterable[tuple[bytes, Context]]) -> list[Encrypted]:
+        bodies = (_item(context, plaintext=_base64(plaintext)) for plaintext, context in items)
+        return self._batch(_key_path(key, "encrypt-batch"), bodies, _encrypted)
+
+    def decrypt_batch(self, items: Iterable[tuple[bytes, Context]]) -> list[bytes]:
+        bodies = (_item(context, ciphertext=_base64(ciphertext)) for ciphertext, context in items)
+        return self._batch("/v1/decrypt-batch", bodies, _plaintext)
+
+    def generate_data_key_batch(self, key: str, contexts: Iterable[Context], *, size: int = 32) -> list[DataKey]:
+        bodies = (_item(context, number_of_bytes=size) for context in contexts)
+        return self._batch(_key_path(key, "generate-data-key-batch"), bodies, _data_key)
+
+    def re_encrypt_batch(self, key: str, items: Iterable[tuple[bytes, Context]]) -> list[Encrypted]:
+        bodies = (_item(context, ciphertext=_base64(ciphertext)) for ciphertext, context in items)
+        return self._batch(_key_path(key, "re-encrypt-batch"), bodies, _encrypted)
+
+    def sign(self, key: str, message: bytes, algorithm: str, *, message_type: str | None = None,
+             signature_format: str | None = None) -> bytes:
+        """For a digest, pass message_type="DIGEST". An ECDSA signature in a JWT needs signature_format="raw"."""
+        body = _item(message=_base64(message), signing_algorithm=algorithm, message_type=message_type,
+                     signature_format=signature_format)
+        return base64.b64decode(self.call("POST", _key_path(key, "sign"), body)["signature"])
+
+    def verify(self, key: str, message: bytes, signature: bytes, algorithm: str, *, message_type: str | None = None,
+               signature_format: str | None = None) -> bool:
+        """Returns True, or raises an Error with the code invalid_signature."""
+        body = _item(message=_base64(message), signature=_base64(signature), signing_algorithm=algorithm,
+                     message_type=message_type, signature_format=signature_format)
+        return self.call("POST", _key_path(key, "verify"), body)["signature_valid"] is True
+
+    def get_public_key(self, key: str) -> PublicKey:
+        response = self.call("GET", _key_path(key, "get-public-key"))
+        return PublicKey(base64.b64decode(response["public_key"]), response["key_id"], response.get("jwk"))
+
+    def get_secret(self, name: str, *, version: int | None = None) -> Secret:
+        query = "" if version is None else f"?version={version:d}"
+        response = self.call("GET", f"/v1/secrets/{_segment(name)}/value{query}")
+        return Secret(base64.b64decode(response["value"]), response["version"]["version"])
+
+    def put_secret(self, name: str, value: Mapping[str, Any] | bytes, *, cas: int | None = None,
+                   idempotency_key: str | None = None) -> int:
+        """Replaces all fields, and returns the new version. With cas, it fails with invalid_state unless that is
+        the newest version; 0 means that there is none."""
+        body = _item(value=_base64(json.dumps(dict(value)).encode() if isinstance(value, Mapping) else value), cas=cas)
+        response = self.call("POST", f"/v1/secrets/{_segment(name)}/value", body, idempotency_key=idempotency_key)
+        return int(response["version"]["version"])
+
+    def call(self, method: str, path: str, body: Mapping[str, Any] | None = None, *,
+             idempotency_key: str | None = None, timeout: float | None = None) -> Any:
+        """Calls any route, and returns the parsed response. Encode names in path, and bytes in body, yourself."""
+        if not re.fullmatch(r"[A-Za-z]+ /[!-~]*", f"{method} {path}"):
+            raise ValueError("call needs an HTTP method, and a percent-encoded path such as /v1/keys/alias%2Fapp")
+        if self._pid != os.getpid():  # The parent process still uses the connections, and may have held the lock.
+            self.close()
+            self._login_lock = threading.Lock()
+            self._pid = os.getpid()
+
+        request = _Request(method.upper(), path, body, dict(self._headers), timeout or self._timeout)
+        if request.writes:
+            request.headers["Idempotency-Key"] = _printable(idempotency_key or uuid.uuid4().hex, "idempotency_key")
+        if _OPEN.fullmatch(request.route):
+            return self._send(request)
+
+        session = self._authorize(request)
+        try:
+            return self._send(request)
+        except Error as error:
+            # A write in doubt has another code. It is not repeated, because a new session may be another caller.
+            if error.code != "unauthenticated" or not self._role:
+                raise
+        self._authorize(request, rejected=session.header)
+        return self._send(request)
+
+    def _batch(self, path: str, items: Iterable[dict[str, Any]], convert: Callable[[Any], _T]) -> list[_T]:
+        results: list[Any] = []
+        for part in _split(items):
+            for result in self.call("POST", path, {"items": part})["results"]:
+                detail = result.get("error")
+                results.append(Error(detail["code"], detail["message"]) if detail else convert(result))
+
+        failed = [index for index, result in enumerate(results) if isinstance(result, Error)]
+        if failed:
+            first = results[failed[0]]
+            error = BatchError(first.code, f"{len(failed)} of {len(results)} items failed. "
+                                           f"Item {failed[0]}: {first.message}")
+            error.results = results
+            raise error
+        return results
+
+    def _send(self, request: "_Request") -> Any:
+        """Tries the nodes in rounds, and pauses between rounds."""
+        nodes = self._nodes[:1] if request.once else self._nodes
+        began = time.monotonic()
+        ready_at = dict.fromkeys(nodes, began)
+        errors: dict[_Node, Error] = {}
+        in_doubt = False
+        refusals = 0
+        pause = 0.1
+        limit = 300.0  # Each node gets one attempt, as long as the cluster remembers the idempotency key.
+        while True:
+            untried = [node for node in nodes if ready_at[node] <= time.monotonic()]
+            while untried and time.monotonic() - began < limit:
+                node = min(untried, key=_Node.rank)
+                untried.remove(node)
+                try:
+                    return node.attempt(request)
+                except _Failure as caught:
+                    failure = caught
+
+                errors[node] = failure.error
+                in_doubt |= request.writes and failure.may_have_applied
+                refusals += failure.error.code in _MAY_LAST
+                if not failure.retryable or refusals == 3 or request.once:
+                    raise _unknown(request, failure.error) if in_doubt and not failure.settles else failure.error
+                ready_at[node] = time.monotonic() + failure.retry_after
+                if failure.rate_limited:
+                    ready_at = {other: max(at, ready_at[node]) for other, at in ready_at.items()}
+                    break
+
+            limit = min(limit, self._retry_for)
+            wait = max(0, min(ready_at.values()) - time.monotonic()) + random.uniform(pause, 2 * pause)
+            if time.monotonic() + wait - began >= limit:
+                raise _unknown(request, _combine(errors)) if in_doubt else _combine(errors)
+            time.sleep(wait)
+            pause = min(2 * pause, 0.5)
+
+    def _authorize(self, request: "_Request", rejected: str | None = None) -> "_Session":
+        session = self._session
+        now = time.time()  # The monotonic clock stops while a machine is suspended.
+        if session.header == rejected:
+            session.expires_at = 0
+        if now >= session.expires_at:
+            session = self._renew(session)
+            if session.error:
+                raise Error(session.error.code, session.error.message, session.error.status, session.error.request_id)
+        elif now >= session.renew_at:  # One caller renews early. If that fails, the session is still valid.
+            session.renew_at = now + max(10, (session.expires_at - now) / 2)
+            session = self._renew(session)
+
+        if session.header:
+            request.headers["Authorization"] = session.header
+        return session
+
+    def _renew(self, old: "_Session") -> "_Session":
+        """Logs in, unless another thread has tried since old was read. Waiting threads also share a failure."""
+        with self._login_lock:
+            if self._session is old:
+                try:
+                    self._session = self._log_in()
+                except Error as error:
+                    error.message = f"Logging in as {self._role}: {error.message}"
+                    self._session = replace(old, error=error)
+            return self._session
+
+    def _log_in(self) -> "_Session":
+        try:
+            with open(self._token_file, "rb") as file:
+                token = re.sub(rb"[^!-~]", b"", file.read(1 << 20)).decode()  # also a byte order mark, and UTF-16
+        except OSError as error:  # The path is omitted, because it may be a token that was set by mistake.
+            message = f"LOCKSTEP_WEB_IDENTITY_TOKEN_FILE must name a readable file: {error.strerror}."
+            raise Error("invalid_identity_token", message) from None
+
+        name = re.sub(r"[^A-Za-z0-9_+=,.@-]", "-", socket.gethostname())[:64].ljust(2, "-")
+        body = {"role_arn": self._role, "role_session_name": name, "web_identity_token": token}
+        response = self.call("POST", "/v1/assume-role-with-web-identity", body)
+
+        now = time.time()
+        expiration = re.sub(r"\.\d+", "", response["expiration"]).replace("Z", "+00:00")  # as Python 3.10 reads it
+        life = datetime.fromisoformat(expiration).timestamp() - now
+        if life <= 0:  # This machine's clock is ahead, which must not cause a login for every call.
+            life = 300
+        return _Session("Bearer " + response["session_token"], now + life * 0.75, now + life * 0.98)
+
+
+@dataclass(repr=False)
+class _Session:
+    header: str  # the value of Authorization
+    renew_at: float
+    expires_at: float
+    error: Error | None = None  # why the latest renewal failed
+
+
+class _Request:
+    def __init__(self, method: str, path: str, body: Mapping[str, Any] | None, headers: dict[str, str],
+                 timeout: float | None) -> None:
+        self.method = method
+        self.path = path
+        self.body = None if body is None else json.dumps(body, allow_nan=False).encode()
+        self.headers = headers
+        self.route = f"{method} {path.partition('?')[0]}"
+
+        self.once = False  # The route concerns one node, or cannot be repeated.
+        self.writes = False
+        if _CRYPTO.fullmatch(self.route):
+            default = 2
+        elif _SLOW.fullmatch(self.route):
+            default = 15
+        elif _ONE_NODE.fullmatch(self.route):
+            default = 15
+            self.once = True
+            self.writes = method != "GET"
+        elif _READ.fullmatch(self.route):
+            default = 3
+        else:
+            default = 5
+            self.writes = True
+        self.timeout = timeout or default
+        self.connect_timeout = timeout or 1
+
+
+@dataclass
+class _Failure(Exception):
+    """A failed attempt, and what follows from it."""
+
+    error: Error
+    retryable: bool = True
+    retry_after: float = 0
+    may_have_applied: bool = False
+    rate_limited: bool = False  # The caller has to slow down at all nodes.
+    settles: bool = False  # The node looked up the idempotency key, so no earlier attempt has been applied.
+
+
+class _Node:
+    """One address with its idle connections. Threads share it without a lock, because each change is atomic."""
+
+    def __init__(self, addr: str, tls: ssl.SSLContext) -> None:
+        try:
+            url = urllib.parse.urlsplit(addr)
+            self.host = (url.hostname or "").encode("idna").decode()
+            self.port = url.port or (443 if url.scheme == "https" else 80)
+            valid = url.scheme in ("http", "https") and self.host and re.fullmatch("[!-~]*", self.host + url.path)
+        except ValueError:
+            valid = False
+        if not valid:  # The address is omitted, because it may contain a password.
+            raise ValueError("set LOCKSTEP_ADDR to the nodes' URLs, separated by commas, such as "
+                             "https://kms1.example.com:8200")
+
+        self.prefix = url.path.rstrip("/")
+        self.url = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{self.prefix}"
+        self.tls = tls if url.scheme == "https" else None
+        self.idle: list[tuple[http.client.HTTPConnection, float]] = []
+        self.silent_at = 0.0
+        self.refused_at = 0.0
+
+    def rank(self) -> tuple[float, float]:
+        """The node whose last failure is oldest comes first. Silence counts for more, because it costs a timeout."""
+        return self.silent_at, self.refused_at
+
+    def close(self) -> None:
+        while entry := self.take_idle():
+            entry[0].close()
+
+    def take_idle(self) -> tuple[http.client.HTTPConnection, float] | None:
+        try:
+            return self.idle.pop()
+        except IndexError:
+            return None
+
+    def connect(self, timeout: float) -> http.client.HTTPConnection:
+        while entry := self.take_idle():
+            connection, idle_since = entry
+            if time.monotonic() - idle_since < 60 and _is_open(connection.sock):  # Firewalls drop old ones silently.
+                return connection
+            connection.close()
+
+        if self.tls:
+            connection = http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=self.tls)
+        else:
+            connection = http.client.HTTPConnection(self.host, self.port, timeout=timeout)
+        connection.connect()
+        return connection
+
+    def attempt(self, request: _Request) -> Any:
+        connection = None
+        try:
+            connection = self.connect(request.connect_timeout)
+            response, body = _exchange(connection, self.prefix, request)
+        except (OSError, http.client.HTTPException) as cause:
+            raise self.lost(cause, sent=connection is not None) from None
+
+        if connection.sock:
+            self.idle.append((connection, time.monotonic()))
+        self.silent_at = 0
+
+        if response.status == 200 and request.route in _NOT_JSON:
+            return body
+        try:
+            parsed = json.loads(body)
+        except (ValueError, RecursionError):
+            parsed = None
+        if not isinstance(parsed, dict):
+            raise self.refused(response, None)
+        is_health = request.route == "GET /v1/sys/health" and "sealed" in parsed  # also with status 501 or 503
+        if is_health or 200 <= response.status < 300:
+            return parsed
+        raise self.refused(response, parsed.get("error"))
+
+    def lost(self, cause: Exception, sent: bool) -> _Failure:
+        self.silent_at = time.monotonic()
+        self.close()
+
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            message = f"{self.url}: certificate rejected: {cause.verify_message}; check LOCKSTEP_CACERT and the address"
+            return _Failure(Error("unavailable", message), retry_after=math.inf)
+        return _Failure(Error("unavailable", f"{self.url}: {cause}"), may_have_applied=sent)
+
+    def refused(self, response: http.client.HTTPResponse, detail: Any) -> _Failure:
+        status = response.status
+        if not (isinstance(detail, dict) and isinstance(detail.get("code"), str)):
+            hint = " It may require https://." if status == 400 and not self.tls else ""
+            code = "throttled" if status == 429 else "invalid_request" if 300 <= status < 500 else "unavailable"
+            detail = {"code": code, "message": f"The response is not from Lockstep.{hint}", "reason": "not_a_node"}
+        error = Error(detail["code"], f"{self.url}: {detail.get('message')}", status, detail.get("request_id"))
+        foreign = detail.get("reason") == "not_a_node"
+
+        retryable = status >= 500 or status == 429 or error.code in ("unavailable", *_MAY_LAST)
+        if retryable:
+            self.refused_at = time.monotonic()
+        retry_after = response.getheader("Retry-After", "")
+        return _Failure(error, retryable, retry_after=float(retry_after) if retry_after.isdecimal() else 0,
+                        may_have_applied=error.code in _MAY_HAVE_APPLIED or (foreign and error.code == "unavailable"),
+                        rate_limited=status == 429 and detail.get("reason") != "node_busy",
+                        settles=not (retryable or foreign or status in (401, 403, 412)))
+
+
+def _is_open(sock: socket.socket) -> bool:
+    """A write on a connection that the node has closed would look as if it might have been applied."""
+    sock.settimeout(0)
+    try:
+        sock.recv(1)
+    except OSError as error:
+        return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
+    return False
+
+
+def _exchange(connection: http.client.HTTPConnection, prefix: str,
+              request: _Request) -> tuple[http.client.HTTPResponse, bytes]:
+    try:
+        connection.sock.settimeout(request.timeout)
+        try:
+            connection.request(request.method, prefix + request.path, request.body, request.headers)
+        except (ConnectionError, ssl.SSLEOFError):
+            pass  # A node refuses a large body without reading it, and its response may have arrived.
+
+        with connection.getresponse() as response:
+            body = response.read(None if request.route in _NOT_JSON else _MAX_RESPONSE)
+            if response.read(1) or response.length:
+                raise http.client.HTTPException("the response is incomplete or too large")
+            return response, body
+    except BaseException:
+        connection.close()
+        raise
+
+
+def _combine(errors: dict[_Node, Error]) -> Error:
+    """A 429 decides the code, so that callers back off. Otherwise a node's response does."""
+    main = max(errors.values(), key=lambda error: (error.status == 429, bool(error.request_id), bool(error.status)))
+    message = "\n".join(["No node could serve the request.", *(error.message for error in errors.values())])
+    return Error(main.code, message, main.status, main.request_id)
+
+
+def _unknown(request: _Request, last: Error) -> Error:
+    error = Error("outcome_unknown", f"The write may have been applied. {last.message}", last.status, last.request_id)
+    error.idempotency_key = None if request.once else request.headers["Idempotency-Key"]
+    error.__cause__ = last
+    return error
+
+
+def _tls_context(cacert: _Path, cert: _Path, key: _Path) -> ssl.SSLContext:
+    try:
+        context = ssl.create_default_context(cafile=cacert or None)
+    except OSError as error:
+        raise ValueError(f"set LOCKSTEP_CACERT to the path of a readable PEM file: {error.strerror}") from None
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # An intermediate CA can be the trust anchor.
+
+    if cert or key:
+        try:
+            context.load_cert_chain(cert or "", key or "", password="")
+        except OSError as error:
+            raise ValueError("set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a certificate and "
+                             f"its key, without a passphrase: {error.strerror}") from None
+    return context
+
+
+def _split(items: Iterable[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
+    part: list[dict[str, Any]] = []
+    size = 0
+    for item in items:
+        length = len(json.dumps(item)) + 2
+        if len(part) == 500 or (part and size + length > _MAX_BATCH_BYTES):
+            yield part
+            part = []
+            size = 0
+        part.append(item)
+        size += length
+    if part:
+        yield part
+
+
+def _printable(value: str, name: str) -> str:
+    """Checks a header's value, because the error of http.client would quote it."""
+    if not (value.isascii() and value.isprintable()):
+        raise ValueError(f"{name} must be printable ASCII, without a line break")
+    return value
+
+
+def _segment(name: str) -> str:
+    if name in ("", ".", ".."):
+        raise ValueError(f"{name!r} is not the name of a key or secret")
+    return urllib.parse.quote(name, safe="")
+
+
+def _key_path(key: str, operation: str) -> str:
+    return f"/v1/keys/{_segment(key)}/{operation}"
+
+
+def _base64(data: bytes) -> str:
+    return base64.b64encode(data).decode()
+
+
+def _item(context: Context = None, **fields: Any) -> dict[str, Any]:
+    fields["encryption_context"] = None if context is None else dict(context)
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def _plaintext(response: dict[str, Any]) -> bytes:
+    return base64.b64decode(response["plaintext"])
+
+
+def _encrypted(response: dict[str, Any]) -> Encrypted:
+    return Encrypted(base64.b64decode(response["ciphertext"]), response["key_id"], response.get("key_version"))
+
+
+def _data_key(response: dict[str, Any]) -> DataKey:
+    return DataKey(**vars(_encrypted(response)), plaintext=_plaintext(response))

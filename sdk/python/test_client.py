@@ -1,0 +1,152 @@
+"""'go test ./integration/sdk' runs these tests against a node, with a pod's variables."""
+
+import multiprocessing
+import os
+import pickle
+import socket
+import threading
+import traceback
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+from lockstep_kms import BatchError, Client, Error
+
+client = Client.from_env()
+ROW = {"row": "17"}
+
+
+def round_trip(number):
+    text = str(number).encode()
+    return client.decrypt(client.encrypt("alias/app", text).ciphertext) == text
+
+
+class Case(unittest.TestCase):
+    def fails(self, code, function, *args, **kwargs):
+        with self.assertRaises(Error) as raised:
+            function(*args, **kwargs)
+        self.assertEqual(raised.exception.code, code, raised.exception)
+        return raised.exception
+
+
+class Methods(Case):
+    def test_encryption(self):
+        encrypted = client.encrypt("alias/app", b"\0\xff", ROW)
+        self.assertEqual(encrypted.key_version, 1)
+        self.assertEqual(client.decrypt(encrypted.ciphertext, ROW, key=encrypted.key_id), b"\0\xff")
+
+        error = pickle.loads(pickle.dumps(self.fails("invalid_ciphertext", client.decrypt, encrypted.ciphertext)))
+        self.assertEqual(error.status, 400)
+        self.assertIn(error.request_id, str(error))
+        self.assertRaises(TypeError, client.encrypt, "alias/app", "text")
+
+    def test_re_encryption_keeps_the_context(self):
+        key = client.generate_data_key("alias/app", ROW)
+        self.assertEqual(len(key.plaintext), 32)
+
+        moved = client.re_encrypt("alias/app", key.ciphertext, ROW)
+        self.assertEqual(client.decrypt(moved.ciphertext, ROW), key.plaintext)
+        moved = client.re_encrypt("alias/app", key.ciphertext, ROW, new_context={})
+        self.assertEqual(client.decrypt(moved.ciphertext), key.plaintext)
+
+    def test_batches_are_split_by_count_and_size(self):
+        self.assertEqual(len(client.generate_data_key_batch("alias/app", [None] * 1001, size=16)), 1001)
+        self.assertEqual(client.decrypt_batch([]), [])
+
+        items = [(os.urandom(4096), {"row": str(row)}) for row in range(300)]
+        contexts = [context for _, context in items]
+        encrypted = client.encrypt_batch("alias/app", items)
+        moved = client.re_encrypt_batch("alias/app", zip((e.ciphertext for e in encrypted), contexts))
+        self.assertEqual(client.decrypt_batch(zip((e.ciphertext for e in moved), contexts)), [p for p, _ in items])
+
+    def test_failed_item_fails_the_batch(self):
+        good = client.encrypt("alias/app", b"hidden").ciphertext
+        error = self.fails("invalid_ciphertext", client.decrypt_batch, [(good, None), (good, ROW)])
+        self.assertIsInstance(error, BatchError)
+        self.assertEqual([error.results[0], error.results[1].code], [b"hidden", "invalid_ciphertext"])
+        self.assertNotIn("hidden", repr(error))
+
+    def test_signatures(self):
+        signature = client.sign("alias/sign", b"text", "ECDSA_SHA_256", signature_format="raw")
+        self.assertEqual(len(signature), 64)
+        self.assertTrue(client.verify("alias/sign", b"text", signature, "ECDSA_SHA_256", signature_format="raw"))
+        self.fails("invalid_signature", client.verify, "alias/sign", b"other", signature, "ECDSA_SHA_256",
+                   signature_format="raw")
+        self.assertEqual(client.get_public_key("alias/sign").jwk["crv"], "P-256")
+
+    def test_secrets(self):
+        name = "kv/python/a+b@c"
+        self.assertEqual(client.put_secret(name, {"password": "häßlich"}, cas=0), 1)
+        self.fails("invalid_state", client.put_secret, name, {}, cas=0)
+        self.assertEqual([client.put_secret(name, b'{"a":1}', idempotency_key=name) for _ in range(2)], [2, 2])
+
+        self.assertEqual(client.get_secret(name).value, b'{"a":1}')
+        first = client.get_secret(name, version=1)
+        self.assertEqual(first.fields, {"password": "häßlich"})
+        self.assertNotIn("password", repr(first))
+        self.assertRaises(ValueError, client.get_secret, "..")
+
+    def test_oversized_write_is_refused(self):
+        self.fails("too_large", client.put_secret, "kv/python/large", {"a": "a" * (20 << 20)})
+
+    def test_response_that_is_not_json(self):
+        self.assertIn(b"lockstep_", client.call("GET", "/metrics"))
+
+
+class Concurrency(Case):
+    def test_threads(self):
+        with ThreadPoolExecutor(16) as threads:
+            self.assertTrue(all(threads.map(round_trip, range(300))))
+
+    def test_fork(self):
+        self.assertTrue(round_trip(0))
+        client._session.expires_at = 0
+        with client._login_lock:  # as if another thread were logging in
+            children = multiprocessing.get_context("fork").Pool(2)
+        with children:
+            self.assertTrue(all(children.map_async(round_trip, range(50)).get(30)))
+
+        connection = client._nodes[0].idle[-1][0]
+        self.assertTrue(round_trip(1))
+        self.assertIs(client._nodes[0].idle[-1][0], connection, "a child has used the parent's connection")
+
+    def test_write_after_the_node_closed_the_connection(self):
+        closed = threading.Event()
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self):
+                self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+                self.connection.shutdown(socket.SHUT_RDWR)
+                closed.set()
+
+        with HTTPServer(("127.0.0.1", 0), Handler) as node:
+            threading.Thread(target=node.handle_request).start()
+            mocked = Client(f"http://127.0.0.1:{node.server_port}", session_token="t", retry_for=0)
+            mocked.call("POST", "/v1/keys")
+            closed.wait()
+        self.fails("unavailable", mocked.call, "POST", "/v1/keys")
+
+
+class Settings(Case):
+    def test_each_fault_names_its_variable_but_not_its_value(self):
+        for name in ("addr", "cacert", "client_cert", "client_key", "session_token", "secret_access_key", "region",
+                     "account", "site", "profile", "web_identity_token_file"):
+            value = "hunter2\n"
+            with self.subTest(name):
+                try:
+                    Client.from_env(**{name: value}).encrypt("alias/app", b"a")
+                    self.fail("the value was accepted")
+                except (ValueError, Error):
+                    printed = traceback.format_exc()
+                self.assertIn(f"LOCKSTEP_{name.upper()}", printed)
+                self.assertNotIn("hunter2", printed)
+
+    def test_printing_hides_credentials(self):
+        addr = os.environ["LOCKSTEP_ADDR"].replace("//", "//user:hunter2@")
+        with Client.from_env(addr=[addr], session_token="hunter2") as other:
+            error = self.fails("unauthenticated", other.encrypt, "alias/app", b"a")
+        self.assertNotIn("hunter2", f"{other} {vars(other)} {error} {error!r}")
+
+
+if __name__ == "__main__":
+    unittest.main()
