@@ -82,6 +82,8 @@ func TestFilesRepeatTheVersion(t *testing.T) {
 		"CHANGELOG.md":                    `(?m)^## (\S+)`,
 		"deploy/helm/lockstep/Chart.yaml": `(?m)^version: (\S+)`,
 		"deploy/kubernetes.yaml":          `image: \S+:(\S+)`,
+		"sdk/python/pyproject.toml":       `(?m)^version = "(\S+)"`,
+		"sdk/javascript/package.json":     `"version": "(\S+)"`,
 	} {
 		text, err := os.ReadFile("../../" + file)
 		if err != nil {

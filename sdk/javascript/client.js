@@ -1,0 +1,673 @@
+// A client of Lockstep's REST API that fails over between nodes. types.d.ts describes its methods, and
+// docs/integrations/rest.md has the settings and the retry rules.
+import { randomUUID, X509Certificate } from "node:crypto";
+import { setMaxListeners } from "node:events";
+import { createReadStream, readFileSync } from "node:fs";
+import http from "node:http";
+import https from "node:https";
+import { hostname } from "node:os";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { createSecureContext } from "node:tls";
+
+/**
+ * @typedef {import("./types.js").Client} API
+ * @typedef {import("./types.js").Settings} Settings
+ * @typedef {import("./types.js").WriteOptions} Options
+ * @typedef {{header: string, renewAt: number, expiresAt: number}} Session
+ */
+
+const SETTINGS = ["addr", "cacert", "sessionToken", "accessKeyId", "secretAccessKey", "clientCert", "clientKey", "role",
+  "webIdentityTokenFile", "account", "region", "site", "profile"];
+
+// Routes are matched as "METHOD PATH". Any other GET is a read, and anything else is a write.
+const CRYPTO = routes("POST /v1/(random|(keys/[^/]+/)?((en|de|re-en)crypt|generate-data-key|sign|verify|generate-mac" +
+  "|verify-mac|derive-shared-secret|(en|de)capsulate)(-batch|-without-plaintext)?)|GET /v1/keys/[^/]+/get-public-key");
+const SLOW = routes("POST /v1/(keys/[^/]+/|policy/)?(generate-data-key-pair[^/]*|get-parameters-for-import|who-can" +
+  "|(list|describe)-access)|GET /v1/(audit/events|sys/(destruction|locked-keys|snapshot))");
+const READ = routes("GET .*|POST /v1/(assume-role[^/]*|get-session-token|redeem-login|get-resources|policy/simulate)");
+const ONE_NODE = routes("\\w+ /(metrics|v1/sys/(health|seal-status|init|unseal|seal|failover|collect.*" +
+  "|snapshot/(restore|merge)))|POST /v1/sys/auto-unseal");
+const OPEN = routes("\\w+ /v1/(assume-role-with-web-identity|redeem-login|openapi\\.json" +
+  "|sys/(health|seal-status|init|unseal|failover|collect.*|root-access-key))");
+const NOT_JSON = ["GET /metrics", "GET /v1/sys/snapshot"];
+
+const MAY_LAST = ["conflict", "custom_key_store_failed", "issuer_unreachable"]; // These get three attempts.
+const MAY_HAVE_APPLIED = ["outcome_unknown", "audit_blocked", "internal"];
+const MAX_RESPONSE = 16 << 20;
+const MAX_BATCH_BYTES = 60 << 10; // A node serves fewer requests at a time if they exceed 64 KiB.
+const SKIPPED = new Error("another request to this node has just failed");
+
+export class LockstepError extends Error {
+  /** @param {string} code @param {string} detail @param {number} [status] @param {string} [requestId] */
+  constructor(code, detail, status, requestId) {
+    const facts = [code, status && `status ${status}`, requestId && `request ${requestId}`];
+    super(`${detail} (${facts.filter(Boolean).join(", ")})`);
+    this.code = code;
+    this.status = status;
+    this.requestId = requestId;
+    this.detail = detail;
+    Object.defineProperty(this, "detail", { enumerable: false });
+  }
+
+  get name() {
+    return this.constructor.name;
+  }
+}
+
+export class BatchError extends LockstepError {
+  /** @param {unknown[]} results */
+  constructor(results) {
+    const failed = results.filter((result) => result instanceof LockstepError);
+    const first = /** @type {LockstepError} */ (failed[0]);
+    const count = `${failed.length} of ${results.length} items failed.`;
+    super(first.code, `${count} Item ${results.indexOf(first)}: ${first.detail}`);
+    this.results = results;
+    Object.defineProperty(this, "results", { enumerable: false }); // They may be plaintexts, and errors get logged.
+  }
+}
+
+/** @implements {API} */
+export class Client {
+  #nodes;
+  #timeoutMs;
+  #retryForMs;
+  /** @type {Record<string, string>} */
+  #headers = { "User-Agent": "lockstep-javascript", "Content-Type": "application/json" };
+  /** @type {Session} */
+  #session = { header: "", renewAt: Infinity, expiresAt: Infinity };
+  #role = "";
+  #tokenFile = "";
+  /** @type {Promise<void> | undefined} */
+  #login;
+
+  /** @param {Settings} settings */
+  constructor(settings) {
+    refuseUnknown(settings, [...SETTINGS, "timeoutMs", "retryForMs"]);
+    const { addr = "", sessionToken, accessKeyId, secretAccessKey, role, webIdentityTokenFile, account, region } =
+      settings;
+    if (settings.profile) {
+      throw new TypeError("only the lockstep command reads LOCKSTEP_PROFILE: unset it, and set LOCKSTEP_ADDR");
+    }
+    if (settings.site) {
+      throw new TypeError("this client does not support LOCKSTEP_SITE: unset it, and put the site's nodes first in " +
+        "LOCKSTEP_ADDR");
+    }
+
+    const tls = secureContext(settings);
+    const urls = (typeof addr === "string" ? addr.split(",") : addr).map((url) => url.trim()).filter(Boolean);
+    this.#nodes = (urls.length ? urls : [""]).map((url) => new Node(url, tls));
+    this.#timeoutMs = settings.timeoutMs;
+    this.#retryForMs = settings.retryForMs ?? 10_000;
+    if (account) this.#headers["Lockstep-Account"] = printable(account, "LOCKSTEP_ACCOUNT");
+    if (region) this.#headers["Lockstep-Region"] = printable(region, "LOCKSTEP_REGION");
+
+    if (sessionToken) {
+      this.#session.header = `Bearer ${printable(sessionToken, "LOCKSTEP_SESSION_TOKEN")}`;
+    } else if (accessKeyId || secretAccessKey) {
+      if (!accessKeyId || !secretAccessKey) {
+        throw new TypeError("set both LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY");
+      }
+      this.#session.header = `Basic ${base64(Buffer.from(`${accessKeyId}:${secretAccessKey}`))}`;
+    } else if (!settings.clientCert) {
+      if (!role || !webIdentityTokenFile) {
+        throw new TypeError("set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY, or LOCKSTEP_ROLE and " +
+          "LOCKSTEP_WEB_IDENTITY_TOKEN_FILE; under 'lockstep run', add --keep-credentials");
+      }
+      const arn = `arn:aws:iam::${account || "000000000000"}:role/${role.replace(/^role\//, "")}`;
+      this.#role = role.startsWith("arn:") ? role : arn;
+      this.#tokenFile = webIdentityTokenFile;
+      this.#session.expiresAt = 0;
+    }
+  }
+
+  /** @param {Settings} [overrides] */
+  static fromEnv(overrides = {}) {
+    const variable = (/** @type {string} */ name) => `LOCKSTEP_${name.replace(/[A-Z]/g, "_$&").toUpperCase()}`;
+    const settings = Object.fromEntries(SETTINGS.map((name) => [name, process.env[variable(name)]]));
+    return new Client({ ...settings, ...overrides });
+  }
+
+  close() {
+    for (const node of this.#nodes) node.close();
+  }
+
+  /** @type {API["encrypt"]} */
+  async encrypt(key, plaintext, context, options = {}) {
+    const { algorithm, ...rest } = plain(options);
+    const body = item(context, { plaintext: base64(plaintext), encryption_algorithm: algorithm });
+    return encrypted(await this.call("POST", keyPath(key, "encrypt"), body, rest));
+  }
+
+  /** @type {API["decrypt"]} */
+  async decrypt(ciphertext, context, options = {}) {
+    const { key, algorithm, ...rest } = plain(options);
+    const body = item(context, { ciphertext: base64(ciphertext), encryption_algorithm: algorithm });
+    const path = key === undefined ? "/v1/decrypt" : keyPath(key, "decrypt");
+    return plaintext(await this.call("POST", path, body, rest));
+  }
+
+  /** @type {API["generateDataKey"]} */
+  async generateDataKey(key, context, options = {}) {
+    const { size = 32, ...rest } = plain(options);
+    const body = item(context, { number_of_bytes: size });
+    return dataKey(await this.call("POST", keyPath(key, "generate-data-key"), body, rest));
+  }
+
+  /** @type {API["reEncrypt"]} */
+  async reEncrypt(key, ciphertext, context, options = {}) {
+    const { newContext = context, ...rest } = plain(options);
+    const body = { ciphertext: base64(ciphertext), source_encryption_context: plain(context),
+      destination_encryption_context: plain(newContext) };
+    return encrypted(await this.call("POST", keyPath(key, "re-encrypt"), body, rest));
+  }
+
+  /** @type {API["encryptBatch"]} */
+  async encryptBatch(key, items, options) {
+    const bodies = Array.from(items, ([data, context]) => item(context, { plaintext: base64(data) }));
+    return this.#batch(keyPath(key, "encrypt-batch"), bodies, encrypted, options);
+  }
+
+  /** @type {API["decryptBatch"]} */
+  async decryptBatch(items, options) {
+    const bodies = Array.from(items, ([data, context]) => item(context, { ciphertext: base64(data) }));
+    return this.#batch("/v1/decrypt-batch", bodies, plaintext, options);
+  }
+
+  /** @type {API["generateDataKeyBatch"]} */
+  async generateDataKeyBatch(key, contexts, options = {}) {
+    const { size = 32, ...rest } = plain(options);
+    const bodies = Array.from(contexts, (context) => item(context, { number_of_bytes: size }));
+    return this.#batch(keyPath(key, "generate-data-key-batch"), bodies, dataKey, rest);
+  }
+
+  /** @type {API["reEncryptBatch"]} */
+  async reEncryptBatch(key, items, options) {
+    const bodies = Array.from(items, ([data, context]) => item(context, { ciphertext: base64(data) }));
+    return this.#batch(keyPath(key, "re-encrypt-batch"), bodies, encrypted, options);
+  }
+
+  /** @type {API["sign"]} */
+  async sign(key, message, algorithm, options = {}) {
+    const { messageType, signatureFormat, ...rest } = plain(options);
+    const body = { message: base64(message), signing_algorithm: algorithm, message_type: messageType,
+      signature_format: signatureFormat };
+    return Buffer.from((await this.call("POST", keyPath(key, "sign"), body, rest)).signature, "base64");
+  }
+
+  /** @type {API["verify"]} */
+  async verify(key, message, signature, algorithm, options = {}) {
+    const { messageType, signatureFormat, ...rest } = plain(options);
+    const body = { message: base64(message), signature: base64(signature), signing_algorithm: algorithm,
+      message_type: messageType, signature_format: signatureFormat };
+    return (await this.call("POST", keyPath(key, "verify"), body, rest)).signature_valid === true;
+  }
+
+  /** @type {API["getPublicKey"]} */
+  async getPublicKey(key, options) {
+    const response = await this.call("GET", keyPath(key, "get-public-key"), undefined, options);
+    return { der: Buffer.from(response.public_key, "base64"), keyId: response.key_id, jwk: response.jwk };
+  }
+
+  /** @type {API["getSecret"]} */
+  async getSecret(name, options = {}) {
+    const { version, ...rest } = plain(options);
+    const query = version === undefined ? "" : `?version=${encodeURIComponent(version)}`;
+    const response = await this.call("GET", `/v1/secrets/${segment(name)}/value${query}`, undefined, rest);
+    const value = Buffer.from(response.value, "base64");
+    return { value, fields: JSON.parse(value.toString()), version: response.version.version };
+  }
+
+  /** @type {API["putSecret"]} */
+  async putSecret(name, value, options = {}) {
+    const { cas, ...rest } = plain(options);
+    if (cas !== undefined && !Number.isInteger(cas)) throw new TypeError("cas must be a version number");
+    const bytes = value instanceof Uint8Array ? value : Buffer.from(JSON.stringify(plain(value)));
+    const body = { value: base64(bytes), cas };
+    return (await this.call("POST", `/v1/secrets/${segment(name)}/value`, body, rest)).version.version;
+  }
+
+  /** @type {API["call"]} */
+  async call(method, path, body, options = {}) {
+    refuseUnknown(options, ["signal", "idempotencyKey", "timeoutMs"]);
+    const { signal, idempotencyKey, timeoutMs = this.#timeoutMs } = options;
+    signal?.throwIfAborted();
+    if (!/^[A-Za-z]+ \/[!-~]*$/.test(`${method} ${path}`)) {
+      throw new TypeError("call needs an HTTP method, and a percent-encoded path such as /v1/keys/alias%2Fapp");
+    }
+
+    const request = new Request(method.toUpperCase(), path, body, this.#headers, timeoutMs, signal);
+    if (request.writes) {
+      request.headers["Idempotency-Key"] = printable(idempotencyKey || randomUUID(), "idempotencyKey");
+    }
+
+    try {
+      return await waitFor(OPEN.test(request.route) ? this.#send(request) : this.#sendAuthorized(request), signal);
+    } catch (error) {
+      throw request.inDoubt || (request.writes && request.inFlight) ? unknown(request, error) : error;
+    }
+  }
+
+  /** @type {(request: Request) => Promise<any>} */
+  async #sendAuthorized(request) {
+    await this.#authorize(request);
+    try {
+      return await this.#send(request);
+    } catch (error) {
+      // A write in doubt is not repeated, because a new session may be another caller.
+      const rejected = error instanceof LockstepError && error.code === "unauthenticated";
+      if (!rejected || !this.#role || request.inDoubt) throw error;
+    }
+
+    if (this.#session.header === request.headers.Authorization) this.#session.expiresAt = 0;
+    await this.#authorize(request);
+    return this.#send(request);
+  }
+
+  /** @type {(path: string, items: object[], convert: (result: any) => unknown, options?: Options) => Promise<any[]>} */
+  async #batch(path, items, convert, options) {
+    const results = [];
+    for (const part of split(items)) {
+      for (const result of (await this.call("POST", path, { items: part }, options)).results) {
+        results.push(result.error ? new LockstepError(result.error.code, result.error.message) : convert(result));
+      }
+    }
+
+    if (results.some((result) => result instanceof LockstepError)) throw new BatchError(results);
+    return results;
+  }
+
+  /**
+   * Tries the nodes in rounds, and pauses between rounds.
+   * @type {(request: Request) => Promise<any>}
+   */
+  async #send(request) {
+    const nodes = request.once ? this.#nodes.slice(0, 1) : this.#nodes;
+    const began = performance.now();
+    const readyAt = new Map(nodes.map((node) => [node, began]));
+    /** @type {Map<Node, LockstepError>} */
+    const errors = new Map();
+    let refusals = 0;
+    let limit = 300_000; // Each node gets one attempt, as long as the cluster remembers the idempotency key.
+    for (let pause = 100; ; pause = Math.min(2 * pause, 500)) {
+      const untried = nodes.filter((node) => Number(readyAt.get(node)) <= performance.now());
+      while (untried.length && performance.now() - began < limit) {
+        request.signal?.throwIfAborted();
+        const node = /** @type {Node} */ (untried.sort(Node.compare).shift());
+        const { response, failure } = await node.attempt(request);
+        if (!failure) return response;
+
+        errors.set(node, failure.error);
+        request.inFlight = false;
+        if (request.writes && failure.mayHaveApplied) request.inDoubt = true;
+        if (failure.settles) request.inDoubt = false;
+        if (MAY_LAST.includes(failure.error.code)) refusals++;
+        if (!failure.retryable || refusals === 3 || request.once) throw failure.error;
+
+        for (const other of failure.rateLimited ? nodes : [node]) {
+          readyAt.set(other, Math.max(Number(readyAt.get(other)), performance.now() + (failure.retryAfterMs ?? 0)));
+        }
+        if (failure.rateLimited) break;
+      }
+
+      limit = Math.min(limit, this.#retryForMs);
+      const wait = Math.max(0, Math.min(...readyAt.values()) - performance.now()) + pause * (1 + Math.random());
+      if (performance.now() + wait - began >= limit) throw combine([...errors.values()]);
+      await sleep(wait, undefined, { ref: false });
+    }
+  }
+
+  /** @type {(request: Request) => Promise<void>} */
+  async #authorize(request) {
+    const session = this.#session;
+    const now = Date.now(); // The monotonic clock stops while a machine is suspended.
+    if (now >= session.expiresAt) {
+      await this.#renew();
+    } else if (now >= session.renewAt) {
+      session.renewAt = now + Math.max(10_000, (session.expiresAt - now) / 2);
+      this.#renew().catch(() => {}); // The session is still valid.
+    }
+
+    if (this.#session.header) request.headers.Authorization = this.#session.header;
+  }
+
+  /** Starts a login, or joins the running one. */
+  #renew() {
+    this.#login ??= this.#logIn().catch((error) => {
+      const detail = `Logging in as ${this.#role}: ${error.detail ?? error.message}`;
+      throw new LockstepError(error.code ?? "internal", detail, error.status, error.requestId);
+    }).finally(() => this.#login = undefined);
+    return this.#login;
+  }
+
+  async #logIn() {
+    const content = await text(createReadStream(this.#tokenFile, { end: 1 << 20 })).catch((error) => {
+      // The path is omitted, because it may be a token that was set by mistake.
+      const detail = `LOCKSTEP_WEB_IDENTITY_TOKEN_FILE must name a readable file: ${error.code}.`;
+      throw new LockstepError("invalid_identity_token", detail);
+    });
+
+    const body = {
+      role_arn: this.#role,
+      role_session_name: hostname().replace(/[^\w+=,.@-]/g, "-").slice(0, 64).padEnd(2, "-"),
+      web_identity_token: content.replace(/[^!-~]/g, ""), // also a byte order mark, and UTF-16
+    };
+    const request = new Request("POST", "/v1/assume-role-with-web-identity", body, this.#headers, this.#timeoutMs);
+    const response = await this.#send(request);
+
+    const now = Date.now();
+    let life = Date.parse(response.expiration) - now;
+    if (life <= 0) life = 300_000; // This machine's clock is ahead, which must not cause a login for every call.
+    const header = `Bearer ${response.session_token}`;
+    this.#session = { header, renewAt: now + life * 0.75, expiresAt: now + life * 0.98 };
+  }
+}
+
+class Request {
+  once = false; // The route concerns one node, or cannot be repeated.
+  writes = false;
+  inFlight = false; // The running attempt has sent the request.
+  inDoubt = false; // An earlier attempt may have applied the write.
+
+  /**
+   * @param {string} method @param {string} path @param {object | undefined} body
+   * @param {Record<string, string>} headers @param {number} [timeoutMs] @param {AbortSignal} [signal]
+   */
+  constructor(method, path, body, headers, timeoutMs, signal) {
+    this.method = method;
+    this.path = path;
+    this.body = body ? JSON.stringify(plain(body)) : "";
+    /** @type {Record<string, string>} */
+    this.headers = { ...headers, "Content-Length": String(Buffer.byteLength(this.body)) };
+    this.signal = signal;
+    this.route = `${method} ${path.split("?", 1)[0]}`;
+
+    let seconds = 15;
+    if (CRYPTO.test(this.route)) {
+      seconds = 2;
+    } else if (ONE_NODE.test(this.route)) {
+      this.once = true;
+      this.writes = method !== "GET";
+    } else if (!SLOW.test(this.route)) {
+      this.writes = !READ.test(this.route);
+      seconds = this.writes ? 5 : 3;
+    }
+    this.slow = seconds > 3;
+    this.timeoutMs = timeoutMs || seconds * 1000;
+    this.connectTimeoutMs = timeoutMs || 1000;
+  }
+}
+
+/**
+ * A failed attempt, and what follows from it.
+ * @typedef {object} Failure
+ * @property {LockstepError} error
+ * @property {boolean} retryable
+ * @property {number} [retryAfterMs]
+ * @property {boolean} [mayHaveApplied]
+ * @property {boolean} [rateLimited] The caller has to slow down at all nodes.
+ * @property {boolean} [settles] The node looked up the idempotency key, so no earlier attempt has been applied.
+ */
+
+/** One address with its connections. */
+class Node {
+  silentAt = 0;
+  refusedAt = 0;
+
+  /** @param {string} addr @param {import("node:tls").SecureContext} secureContext */
+  constructor(addr, secureContext) {
+    const url = URL.canParse(addr) && new URL(addr);
+    if (!url || !["http:", "https:"].includes(url.protocol)) { // The address is omitted: it may contain a password.
+      throw new TypeError("set LOCKSTEP_ADDR to the nodes' URLs, separated by commas, such as " +
+        "https://kms1.example.com:8200");
+    }
+
+    this.host = url.hostname.replace(/^\[|\]$/g, "");
+    this.port = url.port;
+    this.prefix = url.pathname.replace(/\/+$/, "");
+    this.url = url.origin + this.prefix;
+    this.transport = url.protocol === "https:" ? https : http;
+
+    // Without maxSockets, a large Promise.all would time out on its own TLS handshakes. Idle connections end after a
+    // minute, because firewalls drop old ones silently.
+    const options = { keepAlive: true, maxSockets: 32, timeout: 60_000, secureContext, rejectUnauthorized: true };
+    this.quickAgent = new this.transport.Agent(options);
+    this.slowAgent = new this.transport.Agent(options); // Writes that wait for a leader must not hold up decryption.
+  }
+
+  /**
+   * The node whose last failure is oldest comes first. Silence counts for more, because it costs a timeout.
+   * @type {(a: Node, b: Node) => number}
+   */
+  static compare(a, b) {
+    return a.silentAt - b.silentAt || a.refusedAt - b.refusedAt;
+  }
+
+  close() {
+    for (const agent of [this.quickAgent, this.slowAgent]) {
+      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+    }
+  }
+
+  /** @type {(request: Request) => Promise<{response?: any, failure?: Failure}>} */
+  attempt(request) {
+    const { host, port, transport } = this;
+    const { method, headers } = request;
+    const agent = request.slow ? this.slowAgent : this.quickAgent;
+    const outgoing = transport.request({ host, port, agent, method, path: this.prefix + request.path, headers });
+    const queuedAt = performance.now();
+    /** @type {NodeJS.Timeout} */
+    let timer;
+    const limitTo = (/** @type {number} */ ms) => {
+      clearTimeout(timer);
+      timer = setTimeout(() => outgoing.destroy(new Error("timed out")), ms).unref();
+    };
+    const send = () => {
+      if (request.signal?.aborted) return outgoing.destroy(SKIPPED);
+      request.inFlight = true;
+      limitTo(request.timeoutMs);
+      outgoing.end(request.body);
+    };
+
+    outgoing.on("socket", (socket) => {
+      socket.unref();
+      if (!socket.connecting) return send();
+      if (this.silentAt > queuedAt) return outgoing.destroy(SKIPPED); // The whole queue costs one timeout.
+      limitTo(request.connectTimeoutMs);
+      socket.once(transport === https ? "secureConnect" : "connect", send);
+    });
+
+    return new Promise((resolve, reject) => {
+      outgoing.on("error", reject).on("response", (incoming) => {
+        /** @type {Buffer[]} */
+        const chunks = [];
+        let size = 0;
+        incoming.on("data", (chunk) => {
+          chunks.push(chunk);
+          size += chunk.length;
+          if (NOT_JSON.includes(request.route)) timer.refresh();
+          else if (size > MAX_RESPONSE) outgoing.destroy(new Error("the response is too large"));
+        }).on("error", reject).on("end", () => resolve(this.interpret(request, incoming, Buffer.concat(chunks))));
+      });
+    }).catch((cause) => ({ failure: this.lost(cause, request, outgoing.socket) })).finally(() => clearTimeout(timer));
+  }
+
+  /** @type {(cause: NodeJS.ErrnoException, request: Request, socket: any) => Failure} */
+  lost(cause, request, socket) {
+    if (cause !== SKIPPED) {
+      this.silentAt = performance.now();
+      this.close();
+    }
+
+    if (socket?.authorizationError) {
+      const detail = `${this.url}: certificate rejected: ${cause.message}; check LOCKSTEP_CACERT and the address`;
+      return { error: new LockstepError("unavailable", detail), retryable: true, retryAfterMs: Infinity };
+    }
+    const error = new LockstepError("unavailable", `${this.url}: ${cause.message || cause.code}`);
+    return { error, retryable: true, mayHaveApplied: request.inFlight };
+  }
+
+  /** @type {(request: Request, incoming: http.IncomingMessage, body: Buffer) => {response?: any, failure?: Failure}} */
+  interpret(request, { statusCode: status = 0, headers }, body) {
+    this.silentAt = 0;
+    if (status === 200 && NOT_JSON.includes(request.route)) return { response: body };
+    const response = parse(body);
+    const isHealth = request.route === "GET /v1/sys/health" && response?.sealed !== undefined; // also 501 or 503
+    if (isHealth || (response && status >= 200 && status < 300)) return { response };
+
+    let detail = response?.error;
+    if (typeof detail?.code !== "string") {
+      const hint = status === 400 && this.transport === http ? " It may require https://." : "";
+      const code = status === 429 ? "throttled" : status >= 300 && status < 500 ? "invalid_request" : "unavailable";
+      detail = { code, message: `The response is not from Lockstep.${hint}`, reason: "not_a_node" };
+    }
+    const error = new LockstepError(detail.code, `${this.url}: ${detail.message}`, status, detail.request_id);
+    const foreign = detail.reason === "not_a_node";
+
+    const retryable = status >= 500 || status === 429 || error.code === "unavailable" || MAY_LAST.includes(error.code);
+    if (retryable) this.refusedAt = performance.now();
+    return { failure: {
+      error,
+      retryable,
+      retryAfterMs: Number(headers["retry-after"]) * 1000 || 0,
+      mayHaveApplied: MAY_HAVE_APPLIED.includes(error.code) || (foreign && error.code === "unavailable"),
+      rateLimited: status === 429 && detail.reason !== "node_busy",
+      settles: !(retryable || foreign || [401, 403, 412].includes(status)),
+    } };
+  }
+}
+
+/**
+ * Waits for a call's work until its signal aborts. Only this wait keeps the process alive. A running attempt goes on
+ * after an abort, so that the client learns of a frozen node even if every caller gives up early.
+ * @type {(work: Promise<any>, signal?: AbortSignal) => Promise<any>}
+ */
+function waitFor(work, signal) {
+  if (signal) setMaxListeners(0, signal); // Many calls may share it.
+  const hold = setInterval(() => {}, 1 << 30);
+  let abort = () => {};
+  return new Promise((resolve, reject) => {
+    abort = () => reject(signal?.reason);
+    signal?.addEventListener("abort", abort);
+    work.then(resolve, reject);
+  }).finally(() => {
+    clearInterval(hold);
+    signal?.removeEventListener("abort", abort);
+  });
+}
+
+/**
+ * A 429 decides the code, so that callers back off. Otherwise a node's response does.
+ * @param {LockstepError[]} all
+ */
+function combine(all) {
+  const main = all.find((e) => e.status === 429) ?? all.find((e) => e.requestId) ?? all.find((e) => e.status) ?? all[0];
+  const detail = ["No node could serve the request.", ...all.map((error) => error.detail)].join("\n");
+  return new LockstepError(main.code, detail, main.status, main.requestId);
+}
+
+/** @type {(request: Request, cause: any) => LockstepError} */
+function unknown(request, cause) {
+  const detail = `The write may have been applied. ${cause?.detail ?? "The call was aborted."}`;
+  const error = new LockstepError("outcome_unknown", detail, cause?.status, cause?.requestId);
+  return Object.assign(error, { cause, idempotencyKey: request.once ? undefined : request.headers["Idempotency-Key"] });
+}
+
+/** @param {Settings} settings */
+function secureContext({ cacert, clientCert, clientKey }) {
+  let remedy = "set LOCKSTEP_CACERT to the path of a readable PEM file";
+  try {
+    const ca = cacert ? readFileSync(cacert) : undefined;
+    if (ca) new X509Certificate(ca); // createSecureContext accepts any text.
+
+    remedy = "set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a certificate and its key, " +
+      "without a passphrase";
+    const identity = (clientCert || clientKey) &&
+      { cert: readFileSync(clientCert ?? ""), key: readFileSync(clientKey ?? "") };
+    const options = { ca, ...identity, allowPartialTrustChain: true }; // An intermediate CA can be the trust anchor.
+    return createSecureContext(options);
+  } catch (error) { // Its message is omitted, because the path may be a key that was set by mistake.
+    throw new TypeError(`${remedy}: ${/** @type {NodeJS.ErrnoException} */ (error).code}`);
+  }
+}
+
+/** @param {object[]} items */
+function* split(items) {
+  let part = [];
+  let size = 0;
+  for (const item of items) {
+    const length = Buffer.byteLength(JSON.stringify(item)) + 1;
+    if (part.length === 500 || (part.length && size + length > MAX_BATCH_BYTES)) {
+      yield part;
+      part = [];
+      size = 0;
+    }
+    part.push(item);
+    size += length;
+  }
+  if (part.length) yield part;
+}
+
+/** @param {Buffer} body */
+function parse(body) {
+  try {
+    const parsed = JSON.parse(body.toString());
+    return parsed?.constructor === Object ? parsed : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Refuses a Map or a number, which would lose its content silently.
+ * @type {<T>(value: T) => T}
+ */
+function plain(value) {
+  if (value !== undefined && Object.prototype.toString.call(value) !== "[object Object]") {
+    throw new TypeError("a context, the fields of a secret, a body and options must be plain objects");
+  }
+  return value;
+}
+
+/** @type {(options: object, names: string[]) => void} */
+function refuseUnknown(options, names) {
+  const other = Object.keys(plain(options)).find((name) => !names.includes(name));
+  if (other) throw new TypeError(`there is no option ${other}`);
+}
+
+/** @type {(value: string, name: string) => string} */
+function printable(value, name) {
+  if (!/^[ -~]*$/.test(value)) throw new TypeError(`${name} must be printable ASCII, without a line break`);
+  return value;
+}
+
+/** @param {string} name */
+function segment(name) {
+  if (typeof name !== "string" || ["", ".", ".."].includes(name)) {
+    throw new TypeError("the name of the key or secret is missing or malformed");
+  }
+  return encodeURIComponent(name);
+}
+
+/** @param {Uint8Array} data */
+function base64(data) {
+  if (!(data instanceof Uint8Array)) throw new TypeError("data must be a Buffer or Uint8Array");
+  return Buffer.from(data.buffer, data.byteOffset, data.length).toString("base64");
+}
+
+/** @param {string} pattern */
+function routes(pattern) {
+  return new RegExp(`^(${pattern})$`);
+}
+
+/** @type {(key: string, operation: string) => string} */
+const keyPath = (key, operation) => `/v1/keys/${segment(key)}/${operation}`;
+/** @type {(context: object | undefined, fields: object) => object} */
+const item = (context, fields) => ({ ...fields, encryption_context: plain(context) });
+/** @type {(response: any) => Buffer} */
+const plaintext = (response) => Buffer.from(response.plaintext, "base64");
+/** @type {(response: any) => import("./types.js").Encrypted} */
+const encrypted = ({ ciphertext, key_id: keyId, key_version: keyVersion }) =>
+  ({ ciphertext: Buffer.from(ciphertext, "base64"), keyId, keyVersion });
+/** @type {(response: any) => import("./types.js").DataKey} */
+const dataKey = (response) => ({ ...encrypted(response), plaintext: plaintext(response) });

@@ -1,0 +1,170 @@
+// 'go test ./integration/sdk' runs these tests against a node, with a pod's variables.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import { inspect, promisify } from "node:util";
+
+import { BatchError, Client } from "./client.js";
+
+const client = Client.fromEnv();
+const ROW = { row: "17" };
+const TEXT = Buffer.from([0, 255]);
+
+async function mock(t, handler) {
+  const server = createServer(handler).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close().closeAllConnections());
+  return Object.assign(server, { url: `http://127.0.0.1:${server.address().port}` });
+}
+
+const answer = (request, response) => response.end("{}");
+const freeze = () => {};
+
+test("encryption", async () => {
+  const { ciphertext, keyId, keyVersion } = await client.encrypt("alias/app", TEXT, ROW);
+  assert.equal(keyVersion, 1);
+  assert.deepEqual(await client.decrypt(ciphertext, ROW, { key: keyId }), TEXT);
+  await assert.rejects(client.decrypt(ciphertext), { code: "invalid_ciphertext", status: 400, requestId: /\w/ });
+});
+
+test("re-encryption keeps the context", async () => {
+  const key = await client.generateDataKey("alias/app", ROW);
+  assert.equal(key.plaintext.length, 32);
+
+  let moved = await client.reEncrypt("alias/app", key.ciphertext, ROW);
+  assert.deepEqual(await client.decrypt(moved.ciphertext, ROW), key.plaintext);
+  moved = await client.reEncrypt("alias/app", key.ciphertext, ROW, { newContext: {} });
+  assert.deepEqual(await client.decrypt(moved.ciphertext), key.plaintext);
+});
+
+test("batches are split by count and size", async () => {
+  assert.equal((await client.generateDataKeyBatch("alias/app", Array(1001), { size: 16 })).length, 1001);
+  assert.deepEqual(await client.decryptBatch([]), []);
+
+  const items = Array.from(Array(300), (_, row) => [randomBytes(4096), { row: String(row) }]);
+  const withContexts = (results) => results.map(({ ciphertext }, row) => [ciphertext, items[row][1]]);
+  const moved = await client.reEncryptBatch("alias/app", withContexts(await client.encryptBatch("alias/app", items)));
+  assert.deepEqual(await client.decryptBatch(withContexts(moved)), items.map(([plaintext]) => plaintext));
+});
+
+test("a failed item fails the batch", async () => {
+  const { ciphertext } = await client.encrypt("alias/app", TEXT);
+  const error = await client.decryptBatch([[ciphertext], [ciphertext, ROW]]).catch((error) => error);
+  assert.ok(error instanceof BatchError);
+  assert.deepEqual([error.results[0], error.results[1].code], [TEXT, "invalid_ciphertext"]);
+  assert.doesNotMatch(inspect(error), /Buffer/);
+});
+
+test("signatures", async () => {
+  const raw = { signatureFormat: "raw" };
+  const signature = await client.sign("alias/sign", TEXT, "ECDSA_SHA_256", raw);
+  assert.equal(signature.length, 64);
+  assert.equal(await client.verify("alias/sign", TEXT, signature, "ECDSA_SHA_256", raw), true);
+  await assert.rejects(client.verify("alias/sign", signature, signature, "ECDSA_SHA_256", raw),
+    { code: "invalid_signature" });
+  assert.equal((await client.getPublicKey("alias/sign")).jwk.crv, "P-256");
+});
+
+test("secrets", async () => {
+  const name = "kv/javascript/a+b@c";
+  assert.equal(await client.putSecret(name, { password: "häßlich" }, { cas: 0 }), 1);
+  await assert.rejects(client.putSecret(name, {}, { cas: 0 }), { code: "invalid_state" });
+  for (let i = 0; i < 2; i++) {
+    assert.equal(await client.putSecret(name, Buffer.from('{"a":1}'), { idempotencyKey: name }), 2);
+  }
+
+  assert.equal((await client.getSecret(name)).value.toString(), '{"a":1}');
+  assert.deepEqual((await client.getSecret(name, { version: 1 })).fields, { password: "häßlich" });
+});
+
+test("an oversized write is refused", async () => {
+  await assert.rejects(client.putSecret("kv/javascript/large", { a: "a".repeat(20 << 20) }), { code: "too_large" });
+});
+
+test("a response that is not JSON", async () => {
+  assert.match(String(await client.call("GET", "/metrics")), /lockstep_/);
+});
+
+test("arguments that would be lost are refused", async () => {
+  for (const call of [
+    () => client.encrypt("alias/app", "text"),
+    () => client.encrypt("alias/app", TEXT, new Map([["row", "17"]])),
+    () => client.putSecret("kv/a", {}, 3),
+    () => client.putSecret("kv/a", {}, { cas: NaN }),
+    () => client.putSecret("kv/a", {}, { version: 3 }),
+    () => client.getSecret(undefined),
+  ]) {
+    await assert.rejects(call, TypeError, String(call));
+  }
+});
+
+test("each fault of a setting names its variable but not its value", async () => {
+  for (const name of ["addr", "cacert", "clientCert", "clientKey", "sessionToken", "secretAccessKey", "region",
+    "account", "site", "profile", "webIdentityTokenFile"]) {
+    const call = async () => Client.fromEnv({ [name]: "hunter2\n" }).encrypt("alias/app", TEXT);
+    const printed = inspect(await call().catch((error) => error));
+    assert.match(printed, new RegExp(`LOCKSTEP_${name.replace(/[A-Z]/g, "_$&").toUpperCase()}`));
+    assert.doesNotMatch(printed, /hunter2/);
+  }
+});
+
+test("printing hides credentials", async () => {
+  const addr = process.env.LOCKSTEP_ADDR.replace("//", "//user:hunter2@");
+  const other = Client.fromEnv({ addr: [addr], sessionToken: "hunter2" });
+  const error = await other.encrypt("alias/app", TEXT).catch((error) => error);
+  assert.equal(error.code, "unauthenticated");
+  assert.doesNotMatch(inspect([other, error], { depth: null, showHidden: true }), /hunter2/);
+});
+
+test("a crowd shares few connections, and waits for a frozen node once", async (t) => {
+  const [frozen, healthy] = [await mock(t, freeze), await mock(t, answer)];
+  const seen = { frozen: 0, healthy: 0 };
+  frozen.on("request", () => seen.frozen++);
+  healthy.on("connection", () => seen.healthy++);
+
+  const mocked = new Client({ addr: [frozen.url, healthy.url], sessionToken: "t" });
+  await Promise.all(Array.from(Array(300), () => mocked.call("POST", "/v1/random")));
+  assert.ok(seen.frozen <= 32 && seen.healthy <= 64, inspect(seen));
+});
+
+test("an aborted call", async (t) => {
+  const frozen = await mock(t, freeze);
+  const mocked = new Client({ addr: frozen.url, sessionToken: "t" });
+  const abortOnArrival = (path) => {
+    const controller = new AbortController();
+    frozen.once("request", () => controller.abort());
+    return mocked.call("POST", path, {}, { signal: controller.signal });
+  };
+
+  await assert.rejects(abortOnArrival("/v1/random"), { name: "AbortError" });
+  await assert.rejects(abortOnArrival("/v1/keys"), { code: "outcome_unknown", idempotencyKey: /\w/ });
+});
+
+test("a write that is aborted while it connects is never sent", async (t) => {
+  const node = await mock(t, answer);
+  const paths = [];
+  node.on("request", (request) => paths.push(request.url));
+  const mocked = new Client({ addr: node.url, sessionToken: "t" });
+
+  const controller = new AbortController();
+  const aborted = mocked.call("POST", "/v1/sys/root-access-key", {}, { signal: controller.signal });
+  controller.abort();
+  await assert.rejects(aborted, { name: "AbortError" });
+  await mocked.call("POST", "/v1/keys");
+  assert.deepEqual(paths, ["/v1/keys"]);
+});
+
+test("neither an idle connection nor an abandoned login keeps the process alive", async (t) => {
+  const frozen = await mock(t, freeze);
+  const program = `import { Client } from ${JSON.stringify(new URL("client.js", import.meta.url))};
+    await Client.fromEnv().call("GET", "/v1/caller-identity");
+    const stuck = Client.fromEnv({ addr: "${frozen.url}", timeoutMs: 600_000 });
+    await stuck.getSecret("kv/a", { signal: AbortSignal.timeout(200) }).catch((error) => console.log(error.name));`;
+
+  const args = ["--input-type=module", "--eval", program];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 30_000 });
+  assert.equal(stdout, "TimeoutError\n");
+});
