@@ -5,7 +5,8 @@ the last release, and only the linters of the changed files are needed.
 
 Go goes through gofmt and .ci/forms, and has at most 120 columns. Python goes through flake8, the examples also through
 mypy, scripts through shellcheck, Node's modules through ESLint, and Java through javac's lint. What these tools say
-about older lines is dropped, so that nobody has to rewrite a file to change one line.
+about older lines is dropped, so that nobody has to rewrite a file to change one line. If a client in sdk has changed,
+all of its source is type-checked strictly.
 """
 
 import os
@@ -93,22 +94,43 @@ def lint(changed: dict[str, set[int]]) -> list[str]:
     python = [path for path in changed if path.endswith(".py")]
     examples = [path for path in python if path.startswith("examples/")]
     scripts = [path for path in changed if is_script(path)]
-    node = [path for path in changed if path.endswith(".mjs")]
+    node = [path for path in changed if path.endswith(".mjs") or re.fullmatch(r"sdk/.*\.js", path)]
     java = [path for path in changed if path.endswith(".java")]
+    typed_python = ["sdk/python/lockstep_kms"] if any(path.startswith("sdk/python/") for path in changed) else []
+    typed_node = ["sdk/javascript/client.js"] if any(path.startswith("sdk/javascript/") for path in changed) else []
 
-    linters = {"flake8": python, "mypy": examples, "shellcheck": scripts, "eslint": node, "javac": java}
+    linters = {"flake8": python, "mypy": examples + typed_python, "shellcheck": scripts, "eslint": node,
+               "tsc": typed_node, "javac": java}
     if subprocess.run(["bash", ".ci/packages", *(name for name, paths in linters.items() if paths)]).returncode != 0:
         sys.exit(1)
 
     found = [line for path in go_files(changed) for line in long_lines(path)]
     found += findings(["flake8", f"--max-line-length={COLUMNS}"], python)
+    os.environ["MYPYPATH"] = "sdk/python"
     found += findings(["mypy", "--check-untyped-defs", "--ignore-missing-imports", "--cache-dir=/dev/null"], examples)
     found += findings(["shellcheck", "--external-sources", "--format=gcc"], scripts)
     os.environ.setdefault("NODE_PATH", "/usr/share/nodejs")  # Only Debian's own Node looks there for ESLint's modules.
     found += findings(["eslint", "--no-eslintrc", "--config=.ci/eslint.json", "--format=unix"], node)
     with tempfile.TemporaryDirectory() as classes:
         found += findings(["javac", "-Xlint:all", "--release", "17", "-d", classes], java)
-    return on_changed_lines(found, changed)
+
+    untyped = findings(["mypy", "--strict", "--python-version=3.10", "--cache-dir=/dev/null"], typed_python)
+    return on_changed_lines(found, changed) + untyped + javascript_type_errors(typed_node)
+
+
+def javascript_type_errors(paths: list[str]) -> list[str]:
+    if not paths:
+        return []
+    types = subprocess.run(["bash", ".ci/node-types"], stdout=subprocess.PIPE, text=True)
+    if types.returncode != 0:
+        sys.exit(1)
+    options = "--noEmit --allowJs --checkJs --strict --target es2022 --lib es2022 --module node16 --types node".split()
+    command = ["tsc", *options, "--typeRoots", types.stdout.strip(), *paths]
+    done = subprocess.run(command, capture_output=True, text=True)
+
+    # Node's own declarations import a package that Debian ships separately, so their errors are dropped.
+    lines = (done.stdout + done.stderr).splitlines()
+    return [line for line in lines if "/@types/node/" not in line]
 
 
 def go_files(paths: Iterable[str]) -> list[str]:
