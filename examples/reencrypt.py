@@ -1,23 +1,17 @@
-"""Moves the ciphertexts of a SQLite table to a new key version while the application runs. Requires only Python.
+"""Moves the ciphertexts of a SQLite table to a new key version while the application runs.
 
     reencrypt.py DATABASE KEY VERSION
 
 Adapt the SQL and context() to your table. The job exits with status 0 only if no row is left below
 VERSION, and is safe to interrupt and repeat. See docs/operations/rotation.md."""
 
-import base64
-import http.client
-import json
-import os
-import random
 import sqlite3
-import ssl
 import sys
-import time
-import urllib.error
 import urllib.parse
-import urllib.request
-from typing import Any
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parent.parent / "sdk/python"))  # not needed once the client is installed
+from lockstep_kms import Client, Error  # noqa: E402
 
 # The table is orders(id INTEGER PRIMARY KEY, ciphertext TEXT, key_version INTEGER), with ciphertexts in base64.
 STALE = "FROM orders WHERE ciphertext IS NOT NULL AND (key_version IS NULL OR key_version < ?)"
@@ -25,11 +19,7 @@ SELECT = f"SELECT id, CAST(ciphertext AS TEXT) {STALE} AND id > ? ORDER BY id LI
 # Comparing the ciphertext keeps the job from overwriting a value that the application has written in the meantime.
 UPDATE = "UPDATE orders SET ciphertext = ?, key_version = ? WHERE id = ? AND ciphertext = ?"
 
-NODES = [node.strip().rstrip("/") for node in os.environ["LOCKSTEP_ADDR"].split(",") if node.strip()]
-TLS = ssl.create_default_context(cafile=os.environ.get("LOCKSTEP_CACERT") or None)
-LOGIN = f"{os.environ['LOCKSTEP_ACCESS_KEY_ID']}:{os.environ['LOCKSTEP_SECRET_ACCESS_KEY']}"
-HEADERS = {"Authorization": "Basic " + base64.b64encode(LOGIN.encode()).decode(), "Content-Type": "application/json"}
-ROUNDS = 8
+client = Client.from_env(site=None, profile=None)  # Ignore these variables, which the client does not support.
 
 
 def context(row_id: int) -> dict[str, str]:
@@ -37,34 +27,14 @@ def context(row_id: int) -> dict[str, str]:
     return {"order": str(row_id)}
 
 
-def post(path: str, body: dict[str, Any]) -> dict[str, Any]:
-    """Uses one node until it fails, and then tries the others. Re-encryption is always safe to repeat."""
-    pause = 0.0
-    for round_number in range(ROUNDS):
-        time.sleep(pause)
-        pause = random.uniform(0.1, 0.2) * 2**round_number
-        for _ in range(len(NODES)):
-            request = urllib.request.Request(NODES[0] + path, json.dumps(body).encode(), HEADERS)
-            try:
-                with urllib.request.urlopen(request, timeout=5, context=TLS) as response:
-                    return json.load(response)
-            except urllib.error.HTTPError as refusal:
-                problem = f"{NODES[0]}: status {refusal.code}: {refusal.read().decode(errors='replace').strip()}"
-                if refusal.code < 500 and refusal.code != 429:
-                    sys.exit(problem)  # Another node would say the same.
-                if (retry_after := refusal.headers.get("Retry-After", "")).isdigit():
-                    pause = max(pause, int(retry_after))
-            except (OSError, http.client.HTTPException) as lost:
-                problem = f"{NODES[0]}: {lost}"
-            NODES.append(NODES.pop(0))
-
-    sys.exit(f"No node served the request. {problem}")
-
-
 def move(db: sqlite3.Connection, key: str, version: int, rows: list[tuple[int, str]]) -> int:
     """Re-encrypts one batch, reports the rows that fail, and returns the number of updated rows."""
     items = [{"ciphertext": old, "encryption_context": context(row_id)} for row_id, old in rows]
-    results = post(f"/v1/keys/{urllib.parse.quote(key, safe='')}/re-encrypt-batch", {"items": items})["results"]
+    path = f"/v1/keys/{urllib.parse.quote(key, safe='')}/re-encrypt-batch"
+    try:
+        results = client.call("POST", path, {"items": items})["results"]  # call passes the column's base64 unchanged.
+    except Error as error:
+        sys.exit(str(error))
 
     updates = []
     for (row_id, old), result in zip(rows, results):

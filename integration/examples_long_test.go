@@ -5,16 +5,11 @@ package integration
 import (
 	"bytes"
 	"crypto/rand"
-	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
@@ -29,13 +24,15 @@ func TestExamples(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	check(t, launch.Build(t.Context(), dir, "examples/..."))
-	check(t, launch.DependOn("../examples"))
+	check(t, launch.DependOn("../examples", "../sdk"))
 	c := startSetup(t, dir)
 	user := followRESTPage(t, c) // It creates alias/app.
 	_, err := c.client().CreateKey(background(t),
 		&kms.CreateKeyRequest{AliasName: "alias/release", KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify})
 	check(t, err)
 	testJavaAndNode(t, user)
+	bash(t, dir, c.env(), "lockstep secret put kv/shop/db password=example")
+	t.Run("installed clients", func(t *testing.T) { testInstalledClients(t, user) })
 
 	env := append(c.env(), "AWS_ENDPOINT_URL_KMS="+c.addrs[0], "AWS_CA_BUNDLE="+c.caFile,
 		"AWS_ACCESS_KEY_ID="+c.root.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+string(c.root.SecretAccessKey),
@@ -128,40 +125,40 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// TestRetryScript checks after which responses retry.py repeats a request, and that it keeps the idempotency key.
-func TestRetryScript(t *testing.T) {
-	t.Parallel()
-	check(t, launch.DependOn("../examples/retry.py"))
-	interpreter := python(t)
-	for _, first := range []struct {
-		response string
-		retried  bool
-	}{
-		{"504 X\r\n\r\n" + `{"error": {"code": "outcome_unknown"}}`, true},
-		{"502 X\r\n\r\n<html>", true},
-		{"429 X\r\n\r\n" + `{"error": {"code": "throttled"}}`, true},
-		{"409 X\r\n\r\n" + `{"error": {"code": "conflict"}}`, true},
-		{"200 X\r\nContent-Length: 99\r\n\r\n{", true},
-		{"409 X\r\n\r\n" + `{"error": {"code": "idempotency_mismatch"}}`, false},
-		{"403 X\r\n\r\n" + `{"error": {"code": "access_denied"}}`, false},
+// testInstalledClients installs the Python and JavaScript packages outside the checkout, and runs the page's programs.
+func testInstalledClients(t *testing.T, env []string) {
+	need.Program(t, "npm")
+	need.Program(t, "git")
+	if exec.Command("/usr/bin/python3", "-c", "import pip, setuptools, wheel").Run() != nil {
+		need.Missing(t, "pip is missing (apt-get install python3-pip python3-setuptools python3-wheel)")
+	}
+	dir := t.TempDir()
+	check(t, os.CopyFS(filepath.Join(dir, "lockstep", "sdk"), os.DirFS("../sdk")))
+	env = slices.Concat(env, []string{"PIP_NO_INDEX=1", "npm_config_offline=true"})
+	python := manual.Blocks(t, restPage, "Python")
+	node := manual.Blocks(t, restPage, "JavaScript")
+	check(t, os.WriteFile(filepath.Join(dir, "first.py"), []byte(python[1]), 0o600))
+	check(t, os.WriteFile(filepath.Join(dir, "first.mjs"), []byte(node[1]), 0o600))
+
+	const venv = `/usr/bin/python3 -m venv --system-site-packages --without-pip venv; . venv/bin/activate
+		pip() { python -m pip -q "$@"; }; `
+	const commit = `git -C ../lockstep init -q; git -C ../lockstep add sdk
+		git -C ../lockstep -c user.name=test -c user.email=test@example.com commit -qm sdk; `
+	fromGit := strings.Replace(python[0], "../lockstep/sdk/python",
+		`"git+file://$PWD/../lockstep#subdirectory=sdk/python"`, 1)
+	for name, script := range map[string]string{
+		"folder": venv + python[0] + "test -f venv/lib/*/site-packages/lockstep_kms/py.typed",
+		"git":    venv + commit + fromGit,
+		"npm":    "echo {} >package.json; " + node[0] + "test -f node_modules/lockstep-kms/types.d.ts",
 	} {
-		var firstKey atomic.Pointer[string]
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			io.Copy(io.Discard, r.Body)
-			key := r.Header.Get("Idempotency-Key")
-			if !firstKey.CompareAndSwap(nil, &key) {
-				fmt.Fprintf(w, `{"key": {"key_id": "same key: %t"}}`, key != "" && key == *firstKey.Load())
-			} else if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
-				io.WriteString(conn, "HTTP/1.1 "+first.response)
-				conn.Close()
-			}
-		}))
-		cmd := exec.CommandContext(t.Context(), interpreter, "../examples/retry.py")
-		cmd.Env = []string{"LOCKSTEP_ADDR=" + node.URL, "LOCKSTEP_ACCESS_KEY_ID=id", "LOCKSTEP_SECRET_ACCESS_KEY=s"}
-		out, err := cmd.CombinedOutput()
-		node.Close()
-		if (err == nil) != first.retried || (string(out) == "same key: true\n") != first.retried {
-			t.Errorf("after %q: %v: %s", first.response, err, out)
+		bash(t, dir, env, "mkdir "+name+"; cd "+name+"; "+script)
+	}
+
+	check(t, os.RemoveAll(filepath.Join(dir, "lockstep")))
+	for _, program := range []string{"folder/venv/bin/python first.py", "git/venv/bin/python first.py",
+		"mv first.mjs npm; node npm/first.mjs"} {
+		if got, want := bash(t, dir, env, program), "example\n"; got != want {
+			t.Errorf("%s printed %q, want %q", program, got, want)
 		}
 	}
 }

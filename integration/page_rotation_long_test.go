@@ -42,6 +42,7 @@ func newShop(t *testing.T, o testcluster.Options, rows int) *shop {
 		check(t, err)
 		check(t, os.WriteFile(filepath.Join(s.dir, filepath.Base(file)), source, 0o600))
 	}
+	check(t, os.CopyFS(filepath.Join(s.dir, "lockstep_kms"), os.DirFS("../sdk/python/lockstep_kms")))
 
 	s.run(fmt.Sprint("lockstep key create --alias app --wait all; python3 orders.py fill ", rows))
 	return s

@@ -1,8 +1,8 @@
 // Command retry creates a key for a customer exactly once, even if the command is run again or a node fails.
 //
 // The client retries on another node by itself, but it cannot tell that a crashed program is being rerun. To cover that
-// case, give the request an idempotency key. For ten minutes, a request with the same idempotency key returns the
-// original result.
+// case, give the request an idempotency key. For ten minutes, a repeat creates nothing, and returns the current state
+// of the key that the first request created.
 package main
 
 import (

@@ -8,7 +8,7 @@ import select
 import sqlite3
 import sys
 
-from reencrypt import context, post
+from reencrypt import client, context
 
 db = sqlite3.connect("shop.db", timeout=60, isolation_level=None)
 
@@ -19,7 +19,7 @@ def plaintext(row_id: int, revision: int) -> str:
 
 def write(rows: list[tuple[int, int]]) -> None:
     items = [{"plaintext": plaintext(*row), "encryption_context": context(row[0])} for row in rows]
-    results = post("/v1/keys/alias%2Fapp/encrypt-batch", {"items": items})["results"]
+    results = client.call("POST", "/v1/keys/alias%2Fapp/encrypt-batch", {"items": items})["results"]
 
     db.execute("BEGIN IMMEDIATE")
     db.executemany("REPLACE INTO orders VALUES (?, ?, ?, ?)",
@@ -31,7 +31,8 @@ def read(first: int, count: int) -> list[tuple[int, int, int]]:
     """Checks some rows, and returns the id, revision and key version of each."""
     rows = db.execute("SELECT * FROM orders WHERE id >= ? ORDER BY id LIMIT ?", (first, count)).fetchall()
     items = [{"ciphertext": row[2], "encryption_context": context(row[0])} for row in rows]
-    for (row_id, revision, _, version), result in zip(rows, post("/v1/decrypt-batch", {"items": items})["results"]):
+    results = client.call("POST", "/v1/decrypt-batch", {"items": items})["results"]
+    for (row_id, revision, _, version), result in zip(rows, results):
         if result.get("plaintext") != plaintext(row_id, revision) or version not in (None, result["key_version"]):
             sys.exit(f"row {row_id}: got {result}, want revision {revision} under version {version}")
     return [(row_id, revision, version) for row_id, revision, _, version in rows]
