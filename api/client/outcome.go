@@ -123,7 +123,7 @@ func leavesDoubt(err error) bool {
 
 // hidesOutcome reports whether a node can refuse a retry with err although an earlier attempt has been applied, or will
 // be. That attempt may itself have removed the caller's credentials or permission, have gone to a newer node, or wait
-// at a frozen node until a passing cause of the refusal is gone.
+// at a frozen node until a passing cause of the refusal is gone. Its result may also have been deleted since.
 func hidesOutcome(err error) bool {
 	e, answered := errors.AsType[*Error](err)
 	if !answered {
@@ -131,7 +131,7 @@ func hidesOutcome(err error) bool {
 	}
 	switch e.Err.Code {
 	case kms.CodeUnauthenticated, kms.CodeAccessDenied, kms.CodeIndexNotReached, kms.CodeInternal,
-		kms.CodeConflict, kms.CodeKeyStoreFailed, kms.CodeThrottled:
+		kms.CodeConflict, kms.CodeKeyStoreFailed, kms.CodeThrottled, kms.CodeNotFound:
 		return true
 	}
 	return e.Err.Reason == reasonNotANode || olderNode.MatchString(e.Err.Message)
