@@ -128,9 +128,9 @@ def javascript_type_errors(paths: list[str]) -> list[str]:
     command = ["tsc", *options, "--typeRoots", types.stdout.strip(), *paths]
     done = subprocess.run(command, capture_output=True, text=True)
 
-    # Node's own declarations import a package that Debian ships separately, so their errors are dropped.
+    # Node's own declarations import a package that Debian ships separately, so that one error is dropped.
     lines = (done.stdout + done.stderr).splitlines()
-    return [line for line in lines if "/@types/node/" not in line]
+    return [line for line in lines if not re.search(r"/@types/node/.*error TS2307", line)]
 
 
 def go_files(paths: Iterable[str]) -> list[str]:

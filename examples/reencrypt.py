@@ -19,7 +19,7 @@ SELECT = f"SELECT id, CAST(ciphertext AS TEXT) {STALE} AND id > ? ORDER BY id LI
 # Comparing the ciphertext keeps the job from overwriting a value that the application has written in the meantime.
 UPDATE = "UPDATE orders SET ciphertext = ?, key_version = ? WHERE id = ? AND ciphertext = ?"
 
-client = Client.from_env(site=None, profile=None)  # Ignore these variables, which the client does not support.
+client = Client.from_env(timeout=5, retry_for=30, site="", profile="")  # The client does not support the last two.
 
 
 def context(row_id: int) -> dict[str, str]:

@@ -172,12 +172,15 @@ func TestWhichRefusalsSettleAWriteInDoubt(t *testing.T) {
 	inEach(t, languages, func(t *testing.T, language string) {
 		s := newScript(t, 4)
 		d := s.withAccessKey(t, language)
+		olderNode := strings.Replace(refusal(400, kms.CodeInvalidRequest, ""), "No.", "unknown member", 1)
 		for _, doubt := range []string{hangUp, "504 X\r\n\r\n<html>", refusal(503, kms.CodeAuditBlocked, "")} {
 			for then, want := range map[string]kms.Code{
 				refusal(409, kms.CodeConflict, ""):        kms.CodeOutcomeUnknown,
 				refusal(409, kms.CodeKeyStoreFailed, ""):  kms.CodeOutcomeUnknown,
 				refusal(403, kms.CodeAccessDenied, ""):    kms.CodeOutcomeUnknown,
 				refusal(401, kms.CodeUnauthenticated, ""): kms.CodeOutcomeUnknown,
+				refusal(404, kms.CodeNotFound, ""):        kms.CodeOutcomeUnknown, // The result was deleted since.
+				olderNode:                                 kms.CodeOutcomeUnknown,
 				"404 X\r\n\r\n<html>":                     kms.CodeOutcomeUnknown,
 				refusal(409, kms.CodeInvalidState, ""):    kms.CodeInvalidState, // such as a lost check-and-set
 			} {
@@ -284,7 +287,7 @@ func TestSessionIsSharedAndRenewed(t *testing.T) {
 	})
 }
 
-func TestSessionIsRenewedBeforeItExpires(t *testing.T) {
+func TestExpiredSessionIsNotSent(t *testing.T) {
 	t.Parallel()
 	inEach(t, languages, func(t *testing.T, language string) {
 		s := newScript(t, 1)

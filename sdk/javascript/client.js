@@ -20,25 +20,39 @@ import { createSecureContext } from "node:tls";
 const SETTINGS = ["addr", "cacert", "sessionToken", "accessKeyId", "secretAccessKey", "clientCert", "clientKey", "role",
   "webIdentityTokenFile", "account", "region", "site", "profile"];
 
-// Routes are matched as "METHOD PATH". Any other GET is a read, and anything else is a write.
-const CRYPTO = routes("POST /v1/(random|(keys/[^/]+/)?((en|de|re-en)crypt|generate-data-key|sign|verify|generate-mac" +
-  "|verify-mac|derive-shared-secret|(en|de)capsulate)(-batch|-without-plaintext)?)|GET /v1/keys/[^/]+/get-public-key");
-const SLOW = routes("POST /v1/(keys/[^/]+/|policy/)?(generate-data-key-pair[^/]*|get-parameters-for-import|who-can" +
-  "|(list|describe)-access)|GET /v1/(audit/events|sys/(destruction|locked-keys|snapshot))");
-const READ = routes("GET .*|POST /v1/(assume-role[^/]*|get-session-token|redeem-login|get-resources|policy/simulate)");
-const ONE_NODE = routes("\\w+ /(metrics|v1/sys/(health|seal-status|init|unseal|seal|failover|collect.*" +
-  "|snapshot/(restore|merge)))|POST /v1/sys/auto-unseal");
-const OPEN = routes("\\w+ /v1/(assume-role-with-web-identity|redeem-login|openapi\\.json" +
+// The first pattern that matches "METHOD PATH" gives a route's timeout and kind. A route of the kind "once" concerns
+// one node or cannot be repeated, so it is sent once, to the first address.
+const ROUTES = [
+  { seconds: 2, kind: "read", pattern: whole("POST /v1/(random|(keys/[^/]+/)?((en|de|re-en)crypt|generate-data-key" +
+    "|sign|verify|generate-mac|verify-mac|derive-shared-secret|(en|de)capsulate)(-batch|-without-plaintext)?)" +
+    "|GET /v1/keys/[^/]+/get-public-key") },
+  { seconds: 15, kind: "read", pattern: whole("POST /v1/(keys/[^/]+/|policy/)?(generate-data-key-pair[^/]*|who-can" +
+    "|get-parameters-for-import|(list|describe)-access)" +
+    "|GET /v1/(audit/events|sys/(destruction|locked-keys|snapshot))") },
+  { seconds: 15, kind: "once", pattern: whole("\\w+ /(metrics|v1/sys/(health|seal-status|init|unseal|seal|failover" +
+    "|collect.*|snapshot/(restore|merge)))|POST /v1/sys/auto-unseal") },
+  { seconds: 3, kind: "read", pattern: whole("GET .*|POST /v1/(assume-role[^/]*|get-session-token|redeem-login" +
+    "|get-resources|policy/simulate)") },
+];
+const WRITE = { seconds: 5, kind: "write" };
+const OPEN = whole("\\w+ /v1/(assume-role-with-web-identity|redeem-login|openapi\\.json" +
   "|sys/(health|seal-status|init|unseal|failover|collect.*|root-access-key))");
 const NOT_JSON = ["GET /metrics", "GET /v1/sys/snapshot"];
 
 const MAY_LAST = ["conflict", "custom_key_store_failed", "issuer_unreachable"]; // These get three attempts.
 const MAY_HAVE_APPLIED = ["outcome_unknown", "audit_blocked", "internal"];
+// A retry of a write that has been applied never gets these codes.
+const NOT_APPLIED = ["invalid_state", "already_exists", "idempotency_mismatch", "validation", "too_large"];
+const LONGEST_CALL = 300_000; // The cluster remembers an idempotency key for longer.
+const AVOID_FOR = 300_000; // After this time, a node that failed regains its place in the list.
 const MAX_RESPONSE = 16 << 20;
 const MAX_BATCH_BYTES = 60 << 10; // A node serves fewer requests at a time if they exceed 64 KiB.
-const SKIPPED = new Error("another request to this node has just failed");
 
 export class LockstepError extends Error {
+  /** @type {string | undefined} */
+  reason;
+  retryAfterMs = 0;
+
   /** @param {string} code @param {string} detail @param {number} [status] @param {string} [requestId] */
   constructor(code, detail, status, requestId) {
     const facts = [code, status && `status ${status}`, requestId && `request ${requestId}`];
@@ -96,7 +110,7 @@ export class Client {
 
     const tls = secureContext(settings);
     const urls = (typeof addr === "string" ? addr.split(",") : addr).map((url) => url.trim()).filter(Boolean);
-    this.#nodes = (urls.length ? urls : [""]).map((url) => new Node(url, tls));
+    this.#nodes = (urls.length ? urls : [""]).map((url, index) => new Node(url, index, tls));
     this.#timeoutMs = settings.timeoutMs;
     this.#retryForMs = settings.retryForMs ?? 10_000;
     if (account) this.#headers["Lockstep-Account"] = printable(account, "LOCKSTEP_ACCOUNT");
@@ -125,7 +139,8 @@ export class Client {
   static fromEnv(overrides = {}) {
     const variable = (/** @type {string} */ name) => `LOCKSTEP_${name.replace(/[A-Z]/g, "_$&").toUpperCase()}`;
     const settings = Object.fromEntries(SETTINGS.map((name) => [name, process.env[variable(name)]]));
-    return new Client({ ...settings, ...overrides });
+    const given = Object.entries(overrides).filter(([, value]) => value !== undefined && value !== null);
+    return new Client({ ...settings, ...Object.fromEntries(given) });
   }
 
   close() {
@@ -156,9 +171,9 @@ export class Client {
 
   /** @type {API["reEncrypt"]} */
   async reEncrypt(key, ciphertext, context, options = {}) {
-    const { newContext = context, ...rest } = plain(options);
-    const body = { ciphertext: base64(ciphertext), source_encryption_context: plain(context),
-      destination_encryption_context: plain(newContext) };
+    const { newContext, ...rest } = plain(options);
+    const body = { ciphertext: base64(ciphertext), source_encryption_context: plain(context ?? {}),
+      destination_encryption_context: plain(newContext ?? context ?? {}) };
     return encrypted(await this.call("POST", keyPath(key, "re-encrypt"), body, rest));
   }
 
@@ -268,7 +283,9 @@ export class Client {
   async #batch(path, items, convert, options) {
     const results = [];
     for (const part of split(items)) {
-      for (const result of (await this.call("POST", path, { items: part }, options)).results) {
+      const response = await this.call("POST", path, { items: part }, options);
+      if (response.results.length !== part.length) throw new RangeError("the response has another number of items");
+      for (const result of response.results) {
         results.push(result.error ? new LockstepError(result.error.code, result.error.message) : convert(result));
       }
     }
@@ -278,42 +295,46 @@ export class Client {
   }
 
   /**
-   * Tries the nodes in rounds, and pauses between rounds.
+   * Tries each node once, and then goes on in rounds with pauses between them.
    * @type {(request: Request) => Promise<any>}
    */
   async #send(request) {
-    const nodes = request.once ? this.#nodes.slice(0, 1) : this.#nodes;
     const began = performance.now();
-    const readyAt = new Map(nodes.map((node) => [node, began]));
-    /** @type {Map<Node, LockstepError>} */
-    const errors = new Map();
+    let deadline = began + LONGEST_CALL;
+    let untried = this.#nodes.slice(0, request.once ? 1 : undefined);
+    const readyAt = this.#nodes.map(() => began);
+    /** @type {LockstepError[]} */
+    const errors = [];
     let refusals = 0;
-    let limit = 300_000; // Each node gets one attempt, as long as the cluster remembers the idempotency key.
     for (let pause = 100; ; pause = Math.min(2 * pause, 500)) {
-      const untried = nodes.filter((node) => Number(readyAt.get(node)) <= performance.now());
-      while (untried.length && performance.now() - began < limit) {
-        request.signal?.throwIfAborted();
-        const node = /** @type {Node} */ (untried.sort(Node.compare).shift());
-        const { response, failure } = await node.attempt(request);
-        if (!failure) return response;
-
-        errors.set(node, failure.error);
-        request.inFlight = false;
-        if (request.writes && failure.mayHaveApplied) request.inDoubt = true;
-        if (failure.settles) request.inDoubt = false;
-        if (MAY_LAST.includes(failure.error.code)) refusals++;
-        if (!failure.retryable || refusals === 3 || request.once) throw failure.error;
-
-        for (const other of failure.rateLimited ? nodes : [node]) {
-          readyAt.set(other, Math.max(Number(readyAt.get(other)), performance.now() + (failure.retryAfterMs ?? 0)));
+      while (untried.length && performance.now() < deadline) {
+        const node = untried.reduce((best, other) => other.rank() < best.rank() ? other : best);
+        let error;
+        try {
+          return await node.attempt(request);
+        } catch (caught) {
+          if (!(caught instanceof LockstepError)) throw caught;
+          error = errors[node.index] = caught;
         }
-        if (failure.rateLimited) break;
+
+        request.inFlight = false;
+        if (MAY_HAVE_APPLIED.includes(error.code) || error.reason === "response_lost") request.inDoubt = request.writes;
+        if (NOT_APPLIED.includes(error.code)) request.inDoubt = false;
+        if (MAY_LAST.includes(error.code)) refusals++;
+        if (!isRetryable(error) || refusals === 3 || request.once) throw error;
+
+        const rateLimited = error.status === 429 && error.reason !== "node_busy"; // That concerns all nodes.
+        for (const { index } of rateLimited ? this.#nodes : [node]) {
+          readyAt[index] = Math.max(readyAt[index], performance.now() + error.retryAfterMs);
+        }
+        untried = rateLimited ? [] : untried.filter((other) => other !== node);
       }
 
-      limit = Math.min(limit, this.#retryForMs);
-      const wait = Math.max(0, Math.min(...readyAt.values()) - performance.now()) + pause * (1 + Math.random());
-      if (performance.now() + wait - began >= limit) throw combine([...errors.values()]);
+      deadline = Math.min(deadline, began + this.#retryForMs);
+      const wait = Math.max(0, Math.min(...readyAt) - performance.now()) + pause * (1 + Math.random());
+      if (performance.now() + wait >= deadline) throw combine(errors.filter(Boolean));
       await sleep(wait, undefined, { ref: false });
+      untried = this.#nodes.filter(({ index }) => readyAt[index] <= performance.now());
     }
   }
 
@@ -364,8 +385,6 @@ export class Client {
 }
 
 class Request {
-  once = false; // The route concerns one node, or cannot be repeated.
-  writes = false;
   inFlight = false; // The running attempt has sent the request.
   inDoubt = false; // An earlier attempt may have applied the write.
 
@@ -382,159 +401,178 @@ class Request {
     this.signal = signal;
     this.route = `${method} ${path.split("?", 1)[0]}`;
 
-    let seconds = 15;
-    if (CRYPTO.test(this.route)) {
-      seconds = 2;
-    } else if (ONE_NODE.test(this.route)) {
-      this.once = true;
-      this.writes = method !== "GET";
-    } else if (!SLOW.test(this.route)) {
-      this.writes = !READ.test(this.route);
-      seconds = this.writes ? 5 : 3;
-    }
+    const { seconds, kind } = ROUTES.find(({ pattern }) => pattern.test(this.route)) ?? WRITE;
+    this.once = kind === "once";
+    this.writes = kind !== "read" && method !== "GET";
     this.slow = seconds > 3;
     this.timeoutMs = timeoutMs || seconds * 1000;
     this.connectTimeoutMs = timeoutMs || 1000;
   }
 }
 
-/**
- * A failed attempt, and what follows from it.
- * @typedef {object} Failure
- * @property {LockstepError} error
- * @property {boolean} retryable
- * @property {number} [retryAfterMs]
- * @property {boolean} [mayHaveApplied]
- * @property {boolean} [rateLimited] The caller has to slow down at all nodes.
- * @property {boolean} [settles] The node looked up the idempotency key, so no earlier attempt has been applied.
- */
-
 /** One address with its connections. */
 class Node {
-  silentAt = 0;
-  refusedAt = 0;
+  failedAt = -Infinity;
+  silent = false; // It last failed without a response.
+  quick = new Queue();
+  slow = new Queue(); // Writes that wait for a leader must not hold up decryption.
 
-  /** @param {string} addr @param {import("node:tls").SecureContext} secureContext */
-  constructor(addr, secureContext) {
+  /** @param {string} addr @param {number} index @param {import("node:tls").SecureContext} secureContext */
+  constructor(addr, index, secureContext) {
     const url = URL.canParse(addr) && new URL(addr);
     if (!url || !["http:", "https:"].includes(url.protocol)) { // The address is omitted: it may contain a password.
       throw new TypeError("set LOCKSTEP_ADDR to the nodes' URLs, separated by commas, such as " +
         "https://kms1.example.com:8200");
     }
 
+    this.index = index;
     this.host = url.hostname.replace(/^\[|\]$/g, "");
     this.port = url.port;
     this.prefix = url.pathname.replace(/\/+$/, "");
     this.url = url.origin + this.prefix;
     this.transport = url.protocol === "https:" ? https : http;
 
-    // Without maxSockets, a large Promise.all would time out on its own TLS handshakes. Idle connections end after a
-    // minute, because firewalls drop old ones silently.
-    const options = { keepAlive: true, maxSockets: 32, timeout: 60_000, secureContext, rejectUnauthorized: true };
-    this.quickAgent = new this.transport.Agent(options);
-    this.slowAgent = new this.transport.Agent(options); // Writes that wait for a leader must not hold up decryption.
+    // Idle connections end after a minute, because firewalls drop old ones silently.
+    const options = { keepAlive: true, timeout: 60_000, secureContext, rejectUnauthorized: true };
+    this.agent = new this.transport.Agent(options);
   }
 
-  /**
-   * The node whose last failure is oldest comes first. Silence counts for more, because it costs a timeout.
-   * @type {(a: Node, b: Node) => number}
-   */
-  static compare(a, b) {
-    return a.silentAt - b.silentAt || a.refusedAt - b.refusedAt;
+  /** Nodes that have failed come last, the latest last. Silence counts for more, because it costs a timeout. */
+  rank() {
+    if (this.failedAt === -Infinity || performance.now() - this.failedAt >= AVOID_FOR) return 0;
+    return this.failedAt + (this.silent ? AVOID_FOR : 0);
   }
 
   close() {
-    for (const agent of [this.quickAgent, this.slowAgent]) {
-      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+    for (const socket of Object.values(this.agent.freeSockets).flat()) socket?.destroy();
+  }
+
+  /** @type {(request: Request) => Promise<any>} */
+  async attempt(request) {
+    const queue = request.slow ? this.slow : this.quick;
+    const { failedAt } = this;
+    const turn = queue.enter();
+    try {
+      if (turn) await turn;
+      request.signal?.throwIfAborted();
+      if (this.silent && this.failedAt > failedAt) { // The whole queue costs one timeout.
+        throw new LockstepError("unavailable", `${this.url}: it has not responded to another request`);
+      }
+      return this.interpret(request, ...await this.exchange(request));
+    } finally {
+      queue.leave();
     }
   }
 
-  /** @type {(request: Request) => Promise<{response?: any, failure?: Failure}>} */
-  attempt(request) {
-    const { host, port, transport } = this;
-    const { method, headers } = request;
-    const agent = request.slow ? this.slowAgent : this.quickAgent;
-    const outgoing = transport.request({ host, port, agent, method, path: this.prefix + request.path, headers });
-    const queuedAt = performance.now();
-    /** @type {NodeJS.Timeout} */
-    let timer;
-    const limitTo = (/** @type {number} */ ms) => {
-      clearTimeout(timer);
-      timer = setTimeout(() => outgoing.destroy(new Error("timed out")), ms).unref();
-    };
-    const send = () => {
-      if (request.signal?.aborted) return outgoing.destroy(SKIPPED);
-      request.inFlight = true;
-      limitTo(request.timeoutMs);
-      outgoing.end(request.body);
-    };
-
-    outgoing.on("socket", (socket) => {
-      socket.unref();
-      if (!socket.connecting) return send();
-      if (this.silentAt > queuedAt) return outgoing.destroy(SKIPPED); // The whole queue costs one timeout.
-      limitTo(request.connectTimeoutMs);
-      socket.once(transport === https ? "secureConnect" : "connect", send);
-    });
-
+  /** @type {(request: Request) => Promise<[http.IncomingMessage, Buffer]>} */
+  exchange(request) {
+    const { host, port, agent, transport } = this;
+    const { method, headers, signal } = request;
     return new Promise((resolve, reject) => {
-      outgoing.on("error", reject).on("response", (incoming) => {
+      const outgoing = transport.request({ host, port, agent, method, path: this.prefix + request.path, headers });
+      /** @type {NodeJS.Timeout | undefined} */
+      let timer;
+      let ended = false;
+      const fail = (/** @type {NodeJS.ErrnoException} */ cause) => {
+        if (ended) return;
+        ended = true;
+        clearTimeout(timer);
+        reject(signal?.aborted && !request.inFlight ? signal.reason : this.lost(cause, request, outgoing.socket));
+        outgoing.destroy();
+      };
+      // The second timer lets a response be read that arrived while the event loop was blocked.
+      const expire = () => timer = setTimeout(fail, 50, new Error("timed out")).unref();
+      const limitTo = (/** @type {number} */ ms) => {
+        clearTimeout(timer);
+        timer = setTimeout(expire, Math.min(ms, 2 ** 31 - 1)).unref();
+      };
+      const send = () => {
+        if (signal?.aborted) return outgoing.destroy();
+        request.inFlight = true;
+        limitTo(request.timeoutMs);
+        outgoing.end(request.body);
+      };
+
+      outgoing.on("error", fail).on("socket", (socket) => {
+        socket.unref();
+        if (outgoing.reusedSocket) return send();
+        limitTo(request.connectTimeoutMs);
+        socket.once(transport === https ? "secureConnect" : "connect", send);
+      }).on("response", (incoming) => {
         /** @type {Buffer[]} */
         const chunks = [];
         let size = 0;
-        incoming.on("data", (chunk) => {
+        incoming.on("error", fail).on("data", (chunk) => {
           chunks.push(chunk);
           size += chunk.length;
-          if (NOT_JSON.includes(request.route)) timer.refresh();
-          else if (size > MAX_RESPONSE) outgoing.destroy(new Error("the response is too large"));
-        }).on("error", reject).on("end", () => resolve(this.interpret(request, incoming, Buffer.concat(chunks))));
+          if (NOT_JSON.includes(request.route)) limitTo(request.timeoutMs);
+          else if (size > MAX_RESPONSE) fail(new Error("the response is too large"));
+        }).on("end", () => {
+          ended = true;
+          clearTimeout(timer);
+          resolve([incoming, Buffer.concat(chunks)]);
+        });
       });
-    }).catch((cause) => ({ failure: this.lost(cause, request, outgoing.socket) })).finally(() => clearTimeout(timer));
+    });
   }
 
-  /** @type {(cause: NodeJS.ErrnoException, request: Request, socket: any) => Failure} */
-  lost(cause, request, socket) {
-    if (cause !== SKIPPED) {
-      this.silentAt = performance.now();
-      this.close();
+  /** @type {(request: Request, incoming: http.IncomingMessage, body: Buffer) => any} */
+  interpret(request, { statusCode: status = 0, headers }, body) {
+    if (status === 200 && NOT_JSON.includes(request.route)) return body;
+    const response = parse(body);
+    if (response && status >= 200 && status < 300) return response;
+    if (request.route === "GET /v1/sys/health" && response?.sealed !== undefined) return response;
+
+    let detail = response?.error;
+    if (typeof detail?.code !== "string") { // such as a proxy's error page
+      const hint = status === 400 && this.transport === http ? " It may require https://." : "";
+      detail = { code: "unavailable", reason: "response_lost" };
+      if (status >= 300 && status < 500) detail = { code: status === 429 ? "throttled" : "invalid_request" };
+      detail.message = `The response is not from Lockstep.${hint}`;
     }
+
+    const error = new LockstepError(detail.code, `${this.url}: ${detail.message}`, status, detail.request_id);
+    error.reason = detail.reason;
+    error.retryAfterMs = Number(headers["retry-after"]) * 1000 || 0;
+    if (isRetryable(error)) Object.assign(this, { failedAt: performance.now(), silent: false });
+    throw error;
+  }
+
+  /** @type {(cause: NodeJS.ErrnoException, request: Request, socket: any) => LockstepError} */
+  lost(cause, request, socket) {
+    Object.assign(this, { failedAt: performance.now(), silent: true });
+    this.close();
 
     if (socket?.authorizationError) {
       const detail = `${this.url}: certificate rejected: ${cause.message}; check LOCKSTEP_CACERT and the address`;
-      return { error: new LockstepError("unavailable", detail), retryable: true, retryAfterMs: Infinity };
+      return Object.assign(new LockstepError("unavailable", detail), { retryAfterMs: Infinity });
     }
     const error = new LockstepError("unavailable", `${this.url}: ${cause.message || cause.code}`);
-    return { error, retryable: true, mayHaveApplied: request.inFlight };
+    return Object.assign(error, { reason: request.inFlight ? "response_lost" : undefined });
+  }
+}
+
+/** Runs 32 attempts at a time. Without a limit, a large Promise.all would time out on its own TLS handshakes. */
+class Queue {
+  #free = 32;
+  /** @type {{start?: (value?: unknown) => void, next?: any}} */
+  #head = {}; // a linked list, because Array.shift is slow when many wait
+  #tail = this.#head;
+
+  enter() {
+    return this.#free-- > 0 ? undefined : new Promise((start) => this.#tail = this.#tail.next = { start });
   }
 
-  /** @type {(request: Request, incoming: http.IncomingMessage, body: Buffer) => {response?: any, failure?: Failure}} */
-  interpret(request, { statusCode: status = 0, headers }, body) {
-    this.silentAt = 0;
-    if (status === 200 && NOT_JSON.includes(request.route)) return { response: body };
-    const response = parse(body);
-    const isHealth = request.route === "GET /v1/sys/health" && response?.sealed !== undefined; // also 501 or 503
-    if (isHealth || (response && status >= 200 && status < 300)) return { response };
-
-    let detail = response?.error;
-    if (typeof detail?.code !== "string") {
-      const hint = status === 400 && this.transport === http ? " It may require https://." : "";
-      const code = status === 429 ? "throttled" : status >= 300 && status < 500 ? "invalid_request" : "unavailable";
-      detail = { code, message: `The response is not from Lockstep.${hint}`, reason: "not_a_node" };
-    }
-    const error = new LockstepError(detail.code, `${this.url}: ${detail.message}`, status, detail.request_id);
-    const foreign = detail.reason === "not_a_node";
-
-    const retryable = status >= 500 || status === 429 || error.code === "unavailable" || MAY_LAST.includes(error.code);
-    if (retryable) this.refusedAt = performance.now();
-    return { failure: {
-      error,
-      retryable,
-      retryAfterMs: Number(headers["retry-after"]) * 1000 || 0,
-      mayHaveApplied: MAY_HAVE_APPLIED.includes(error.code) || (foreign && error.code === "unavailable"),
-      rateLimited: status === 429 && detail.reason !== "node_busy",
-      settles: !(retryable || foreign || [401, 403, 412].includes(status)),
-    } };
+  leave() {
+    if (this.#free++ >= 0) return;
+    this.#head = this.#head.next;
+    this.#head.start?.();
   }
+}
+
+/** @param {LockstepError} error */
+function isRetryable({ code, status = 0 }) {
+  return code === "unavailable" || code === "throttled" || MAY_LAST.includes(code) || status >= 500;
 }
 
 /**
@@ -563,7 +601,8 @@ function waitFor(work, signal) {
 function combine(all) {
   const main = all.find((e) => e.status === 429) ?? all.find((e) => e.requestId) ?? all.find((e) => e.status) ?? all[0];
   const detail = ["No node could serve the request.", ...all.map((error) => error.detail)].join("\n");
-  return new LockstepError(main.code, detail, main.status, main.requestId);
+  const error = new LockstepError(main.code, detail, main.status, main.requestId);
+  return Object.assign(error, { reason: main.reason, retryAfterMs: main.status ? main.retryAfterMs : 0 });
 }
 
 /** @type {(request: Request, cause: any) => LockstepError} */
@@ -656,14 +695,14 @@ function base64(data) {
 }
 
 /** @param {string} pattern */
-function routes(pattern) {
+function whole(pattern) {
   return new RegExp(`^(${pattern})$`);
 }
 
 /** @type {(key: string, operation: string) => string} */
 const keyPath = (key, operation) => `/v1/keys/${segment(key)}/${operation}`;
 /** @type {(context: object | undefined, fields: object) => object} */
-const item = (context, fields) => ({ ...fields, encryption_context: plain(context) });
+const item = (context, fields) => ({ ...fields, encryption_context: plain(context ?? undefined) });
 /** @type {(response: any) => Buffer} */
 const plaintext = (response) => Buffer.from(response.plaintext, "base64");
 /** @type {(response: any) => import("./types.js").Encrypted} */

@@ -130,6 +130,59 @@ test("a crowd shares few connections, and waits for a frozen node once", async (
   assert.ok(seen.frozen <= 32 && seen.healthy <= 64, inspect(seen));
 });
 
+test("aborted calls leave the queue without a connection", async (t) => {
+  const node = await mock(t, answer);
+  let connections = 0;
+  node.on("connection", () => connections++);
+  const mocked = new Client({ addr: node.url, sessionToken: "t" });
+
+  const controller = new AbortController();
+  node.once("request", () => controller.abort());
+  const { signal } = controller;
+  await Promise.allSettled(Array.from(Array(300), () => mocked.call("POST", "/v1/random", {}, { signal })));
+  await mocked.call("POST", "/v1/random");
+  assert.ok(connections <= 33, `${connections} connections`);
+});
+
+test("a failed node regains its place", async (t) => {
+  const [failing, healthy] = [await mock(t, (request) => request.destroy()), await mock(t, answer)];
+  let attempts = 0;
+  failing.on("request", () => attempts++);
+  const mocked = new Client({ addr: [failing.url, healthy.url], sessionToken: "t" });
+  await mocked.call("POST", "/v1/random");
+  await mocked.call("POST", "/v1/random");
+  assert.equal(attempts, 1);
+
+  const later = performance.now() + 301_000;
+  t.mock.method(performance, "now", () => later);
+  await mocked.call("POST", "/v1/random");
+  assert.equal(attempts, 2);
+});
+
+test("an early renewal may fail", async (t) => {
+  const expiration = new Date(Date.now() + 3_600_000);
+  const node = await mock(t, (request, response) => {
+    if (!request.url.includes("assume-role")) return response.end(JSON.stringify(request.headers));
+    node.emit("login");
+    response.statusCode = Date.now() < expiration - 1_800_000 ? 200 : 403;
+    response.end(JSON.stringify({ session_token: "first", expiration }));
+  });
+  const mocked = Client.fromEnv({ addr: node.url });
+  await mocked.call("POST", "/v1/random");
+
+  t.mock.method(Date, "now", () => expiration - 600_000);
+  const login = once(node, "login", { signal: AbortSignal.timeout(10_000) });
+  assert.equal((await mocked.call("POST", "/v1/random")).authorization, "Bearer first");
+  await login;
+});
+
+test("a response that never ends the request times out", async (t) => {
+  const upgrade = "HTTP/1.1 101 X\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n";
+  const node = await mock(t, (request) => request.socket.write(upgrade));
+  const mocked = new Client({ addr: node.url, sessionToken: "t", timeoutMs: 200, retryForMs: 0 });
+  await assert.rejects(mocked.call("POST", "/v1/random"), { code: "unavailable" });
+});
+
 test("an aborted call", async (t) => {
   const frozen = await mock(t, freeze);
   const mocked = new Client({ addr: frozen.url, sessionToken: "t" });

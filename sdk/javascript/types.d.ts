@@ -75,7 +75,9 @@ export class LockstepError extends Error {
   detail: string;
   status?: number;
   requestId?: string;
-  /** With outcome_unknown, this key repeats the write safely. */
+  reason?: string;
+  retryAfterMs: number;
+  /** Set with outcome_unknown. */
   idempotencyKey?: string;
 }
 

@@ -5,10 +5,12 @@ import os
 import pickle
 import socket
 import threading
+import time
 import traceback
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from unittest import mock
 
 from lockstep_kms import BatchError, Client, Error
 
@@ -127,7 +129,42 @@ class Concurrency(Case):
         self.fails("unavailable", mocked.call, "POST", "/v1/keys")
 
 
+class Time(Case):
+    def test_early_renewal(self):
+        other = Client.from_env()
+        other.encrypt("alias/app", b"a")
+        first = other._session.header
+
+        with mock.patch("time.time", return_value=time.time() + 46 * 60):
+            with mock.patch("builtins.open", side_effect=PermissionError) as opened:
+                other.encrypt("alias/app", b"a")
+                other.encrypt("alias/app", b"a")
+        self.assertEqual((opened.call_count, other._session.header), (1, first))
+
+        with mock.patch("time.time", return_value=time.time() + 55 * 60):
+            other.encrypt("alias/app", b"a")
+        self.assertNotEqual(other._session.header, first)
+
+    def test_failed_node_regains_its_place(self):
+        with socket.socket() as dead:
+            dead.bind(("127.0.0.1", 0))
+            other = Client.from_env(addr=[f"https://127.0.0.1:{dead.getsockname()[1]}", os.environ["LOCKSTEP_ADDR"]])
+            other.encrypt("alias/app", b"a")
+            failure = other._nodes[0].failure
+            other.encrypt("alias/app", b"a")
+            self.assertEqual(other._nodes[0].failure, failure)
+
+            with mock.patch("time.monotonic", return_value=time.monotonic() + 301):
+                other.encrypt("alias/app", b"a")
+            self.assertGreater(other._nodes[0].failure, failure)
+
+
 class Settings(Case):
+    def test_none_keeps_the_variable(self):
+        with mock.patch.dict(os.environ, LOCKSTEP_REGION="xx-nowhere-1"):
+            self.assertRaises(Error, Client.from_env(region=None).encrypt, "alias/app", b"a")
+            Client.from_env(region="").encrypt("alias/app", b"a")
+
     def test_each_fault_names_its_variable_but_not_its_value(self):
         for name in ("addr", "cacert", "client_cert", "client_key", "session_token", "secret_access_key", "region",
                      "account", "site", "profile", "web_identity_token_file"):

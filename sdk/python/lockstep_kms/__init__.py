@@ -8,6 +8,7 @@ docs/integrations/rest.md has the settings and the retry rules.
 """
 
 import base64
+import functools
 import http.client
 import json
 import math
@@ -23,7 +24,7 @@ import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 __all__ = ["BatchError", "Client", "DataKey", "Encrypted", "Error", "PublicKey", "Secret"]
 
@@ -34,21 +35,29 @@ _T = TypeVar("_T")
 _VARIABLES = ("addr cacert session_token access_key_id secret_access_key client_cert client_key role "
               "web_identity_token_file account region site profile").split()
 
-# Routes are matched as "METHOD PATH". Any other GET is a read, and anything else is a write.
-_CRYPTO = re.compile(r"POST /v1/(random|(keys/[^/]+/)?((en|de|re-en)crypt|generate-data-key|sign|verify|generate-mac"
-                     r"|verify-mac|derive-shared-secret|(en|de)capsulate)(-batch|-without-plaintext)?)"
-                     r"|GET /v1/keys/[^/]+/get-public-key")
-_SLOW = re.compile(r"POST /v1/(keys/[^/]+/|policy/)?(generate-data-key-pair[^/]*|get-parameters-for-import|who-can"
-                   r"|(list|describe)-access)|GET /v1/(audit/events|sys/(destruction|locked-keys|snapshot))")
-_READ = re.compile(r"GET .*|POST /v1/(assume-role[^/]*|get-session-token|redeem-login|get-resources|policy/simulate)")
-_ONE_NODE = re.compile(r"\w+ /(metrics|v1/sys/(health|seal-status|init|unseal|seal|failover|collect.*"
-                       r"|snapshot/(restore|merge)))|POST /v1/sys/auto-unseal")
-_OPEN = re.compile(r"\w+ /v1/(assume-role-with-web-identity|redeem-login|openapi\.json"
-                   r"|sys/(health|seal-status|init|unseal|failover|collect.*|root-access-key))")
+# The first pattern that matches "METHOD PATH" gives a route's timeout and kind. A route of the kind "once" concerns one
+# node or cannot be repeated, so it is sent once, to the first address.
+_ROUTES = [
+    (2, "read", r"POST /v1/(random|(keys/[^/]+/)?((en|de|re-en)crypt|generate-data-key|sign|verify|generate-mac"
+                r"|verify-mac|derive-shared-secret|(en|de)capsulate)(-batch|-without-plaintext)?)"
+                r"|GET /v1/keys/[^/]+/get-public-key"),
+    (15, "read", r"POST /v1/(keys/[^/]+/|policy/)?(generate-data-key-pair[^/]*|get-parameters-for-import|who-can"
+                 r"|(list|describe)-access)|GET /v1/(audit/events|sys/(destruction|locked-keys|snapshot))"),
+    (15, "once", r"\w+ /(metrics|v1/sys/(health|seal-status|init|unseal|seal|failover|collect.*"
+                 r"|snapshot/(restore|merge)))|POST /v1/sys/auto-unseal"),
+    (3, "read", r"GET .*|POST /v1/(assume-role[^/]*|get-session-token|redeem-login|get-resources|policy/simulate)"),
+    (5, "write", r".*"),
+]
+_OPEN = (r"\w+ /v1/(assume-role-with-web-identity|redeem-login|openapi\.json"
+         r"|sys/(health|seal-status|init|unseal|failover|collect.*|root-access-key))")
 _NOT_JSON = ("GET /metrics", "GET /v1/sys/snapshot")
 
 _MAY_LAST = ("conflict", "custom_key_store_failed", "issuer_unreachable")  # These get three attempts.
 _MAY_HAVE_APPLIED = ("outcome_unknown", "audit_blocked", "internal")
+# A retry of a write that has been applied never gets these codes.
+_NOT_APPLIED = ("invalid_state", "already_exists", "idempotency_mismatch", "validation", "too_large")
+_LONGEST_CALL = 300  # seconds, within which the cluster remembers an idempotency key
+_AVOID_FOR = 300  # seconds, after which a node that failed regains its place in the list
 _MAX_RESPONSE = 16 << 20
 _MAX_BATCH_BYTES = 60 << 10  # A node serves fewer requests at a time if they exceed 64 KiB.
 
@@ -62,7 +71,9 @@ class Error(Exception):
         self.message = message
         self.status = status
         self.request_id = request_id
-        self.idempotency_key: str | None = None  # With outcome_unknown, this key repeats the write safely.
+        self.reason: str | None = None
+        self.retry_after = 0.0
+        self.idempotency_key: str | None = None  # set with outcome_unknown
 
     def __str__(self) -> str:
         details = [self.code, self.status and f"status {self.status}", self.request_id and f"request {self.request_id}"]
@@ -154,9 +165,9 @@ class Client:
 
     @classmethod
     def from_env(cls, **overrides: Any) -> "Client":
-        """Returns a client that the LOCKSTEP_ variables configure. It does not connect."""
+        """Returns a client that the LOCKSTEP_ variables configure. To ignore a variable, override it with ''."""
         settings: dict[str, Any] = {name: os.environ.get(f"LOCKSTEP_{name.upper()}", "") for name in _VARIABLES}
-        return cls(**settings | overrides)
+        return cls(**settings | {name: value for name, value in overrides.items() if value is not None})
 
     def __repr__(self) -> str:
         return f"Client({[node.url for node in self._nodes]})"
@@ -244,33 +255,40 @@ class Client:
     def call(self, method: str, path: str, body: Mapping[str, Any] | None = None, *,
              idempotency_key: str | None = None, timeout: float | None = None) -> Any:
         """Calls any route, and returns the parsed response. Encode names in path, and bytes in body, yourself."""
-        if not re.fullmatch(r"[A-Za-z]+ /[!-~]*", f"{method} {path}"):
-            raise ValueError("call needs an HTTP method, and a percent-encoded path such as /v1/keys/alias%2Fapp")
         if self._pid != os.getpid():  # The parent process still uses the connections, and may have held the lock.
             self.close()
             self._login_lock = threading.Lock()
             self._pid = os.getpid()
 
-        request = _Request(method.upper(), path, body, dict(self._headers), timeout or self._timeout)
-        if request.writes:
+        request = self._request(method, path, body, timeout)
+        if request.route.writes:
             request.headers["Idempotency-Key"] = _printable(idempotency_key or uuid.uuid4().hex, "idempotency_key")
-        if _OPEN.fullmatch(request.route):
-            return self._send(request)
+        if request.route.is_open:
+            return self._send(request, self._retry_for)
 
         session = self._authorize(request)
         try:
-            return self._send(request)
+            return self._send(request, self._retry_for)
         except Error as error:
             # A write in doubt has another code. It is not repeated, because a new session may be another caller.
             if error.code != "unauthenticated" or not self._role:
                 raise
-        self._authorize(request, rejected=session.header)
-        return self._send(request)
+
+        if self._session.header == session.header:
+            self._session.expires_at = 0
+        self._authorize(request)
+        return self._send(request, self._retry_for)
+
+    def _request(self, method: str, path: str, body: Mapping[str, Any] | None, timeout: float | None) -> "_Request":
+        route = _route(method, path)
+        timeout = timeout or self._timeout
+        return _Request(route, None if body is None else json.dumps(body).encode(), self._headers.copy(),
+                        timeout or route.timeout, timeout or 1)
 
     def _batch(self, path: str, items: Iterable[dict[str, Any]], convert: Callable[[Any], _T]) -> list[_T]:
         results: list[Any] = []
         for part in _split(items):
-            for result in self.call("POST", path, {"items": part})["results"]:
+            for _, result in zip(part, self.call("POST", path, {"items": part})["results"], strict=True):
                 detail = result.get("error")
                 results.append(Error(detail["code"], detail["message"]) if detail else convert(result))
 
@@ -283,72 +301,72 @@ class Client:
             raise error
         return results
 
-    def _send(self, request: "_Request") -> Any:
-        """Tries the nodes in rounds, and pauses between rounds."""
-        nodes = self._nodes[:1] if request.once else self._nodes
+    def _send(self, request: "_Request", retry_for: float) -> Any:
+        """Tries each node once, and then goes on in rounds with pauses between them."""
+        route = request.route
         began = time.monotonic()
-        ready_at = dict.fromkeys(nodes, began)
+        deadline = began + _LONGEST_CALL
+        untried = self._nodes[:1] if route.once else self._nodes[:]
+        ready_at = dict.fromkeys(untried, began)
         errors: dict[_Node, Error] = {}
         in_doubt = False
         refusals = 0
         pause = 0.1
-        limit = 300.0  # Each node gets one attempt, as long as the cluster remembers the idempotency key.
         while True:
-            untried = [node for node in nodes if ready_at[node] <= time.monotonic()]
-            while untried and time.monotonic() - began < limit:
+            while untried and time.monotonic() < deadline:
                 node = min(untried, key=_Node.rank)
                 untried.remove(node)
                 try:
                     return node.attempt(request)
-                except _Failure as caught:
-                    failure = caught
+                except Error as caught:
+                    errors[node] = error = caught
 
-                errors[node] = failure.error
-                in_doubt |= request.writes and failure.may_have_applied
-                refusals += failure.error.code in _MAY_LAST
-                if not failure.retryable or refusals == 3 or request.once:
-                    raise _unknown(request, failure.error) if in_doubt and not failure.settles else failure.error
-                ready_at[node] = time.monotonic() + failure.retry_after
-                if failure.rate_limited:
-                    ready_at = {other: max(at, ready_at[node]) for other, at in ready_at.items()}
+                in_doubt |= route.writes and (error.code in _MAY_HAVE_APPLIED or error.reason == "response_lost")
+                refusals += error.code in _MAY_LAST
+                if not _is_retryable(error) or refusals == 3 or route.once:
+                    raise _unknown(request, error) if in_doubt and error.code not in _NOT_APPLIED else error
+
+                rate_limited = error.status == 429 and error.reason != "node_busy"  # That concerns all nodes.
+                for other in ready_at if rate_limited else [node]:
+                    ready_at[other] = max(ready_at[other], time.monotonic() + error.retry_after)
+                if rate_limited:
                     break
 
-            limit = min(limit, self._retry_for)
+            deadline = min(deadline, began + retry_for)
             wait = max(0, min(ready_at.values()) - time.monotonic()) + random.uniform(pause, 2 * pause)
-            if time.monotonic() + wait - began >= limit:
+            if time.monotonic() + wait >= deadline:
                 raise _unknown(request, _combine(errors)) if in_doubt else _combine(errors)
             time.sleep(wait)
             pause = min(2 * pause, 0.5)
+            untried = [node for node, at in ready_at.items() if at <= time.monotonic()]
 
-    def _authorize(self, request: "_Request", rejected: str | None = None) -> "_Session":
+    def _authorize(self, request: "_Request") -> "_Session":
         session = self._session
         now = time.time()  # The monotonic clock stops while a machine is suspended.
-        if session.header == rejected:
-            session.expires_at = 0
         if now >= session.expires_at:
-            session = self._renew(session)
-            if session.error:
-                raise Error(session.error.code, session.error.message, session.error.status, session.error.request_id)
-        elif now >= session.renew_at:  # One caller renews early. If that fails, the session is still valid.
+            session = self._renew(session, self._retry_for)
+            if failure := session.error:
+                raise Error(failure.code, f"Logging in as {self._role}: {failure.message}", failure.status,
+                            failure.request_id)
+        elif now >= session.renew_at:  # One caller tries each node once. If that fails, the session is still valid.
             session.renew_at = now + max(10, (session.expires_at - now) / 2)
-            session = self._renew(session)
+            session = self._renew(session, retry_for=0)
 
         if session.header:
             request.headers["Authorization"] = session.header
         return session
 
-    def _renew(self, old: "_Session") -> "_Session":
+    def _renew(self, old: "_Session", retry_for: float) -> "_Session":
         """Logs in, unless another thread has tried since old was read. Waiting threads also share a failure."""
         with self._login_lock:
             if self._session is old:
                 try:
-                    self._session = self._log_in()
+                    self._session = self._log_in(retry_for)
                 except Error as error:
-                    error.message = f"Logging in as {self._role}: {error.message}"
                     self._session = replace(old, error=error)
             return self._session
 
-    def _log_in(self) -> "_Session":
+    def _log_in(self, retry_for: float) -> "_Session":
         try:
             with open(self._token_file, "rb") as file:
                 token = re.sub(rb"[^!-~]", b"", file.read(1 << 20)).decode()  # also a byte order mark, and UTF-16
@@ -358,7 +376,7 @@ class Client:
 
         name = re.sub(r"[^A-Za-z0-9_+=,.@-]", "-", socket.gethostname())[:64].ljust(2, "-")
         body = {"role_arn": self._role, "role_session_name": name, "web_identity_token": token}
-        response = self.call("POST", "/v1/assume-role-with-web-identity", body)
+        response = self._send(self._request("POST", "/v1/assume-role-with-web-identity", body, None), retry_for)
 
         now = time.time()
         expiration = re.sub(r"\.\d+", "", response["expiration"]).replace("Z", "+00:00")  # as Python 3.10 reads it
@@ -376,44 +394,35 @@ class _Session:
     error: Error | None = None  # why the latest renewal failed
 
 
+class _Route(NamedTuple):
+    method: str
+    path: str
+    name: str  # "METHOD PATH", without the query
+    timeout: float
+    once: bool
+    writes: bool
+    is_open: bool  # It needs no credentials.
+
+
+@functools.lru_cache(maxsize=1024)
+def _route(method: str, path: str) -> _Route:
+    if not re.fullmatch(r"[A-Za-z]+ /[!-~]*", f"{method} {path}"):
+        raise ValueError("call needs an HTTP method, and a percent-encoded path such as /v1/keys/alias%2Fapp")
+
+    method = method.upper()
+    name = f"{method} {path.partition('?')[0]}"
+    timeout, kind, _ = next(row for row in _ROUTES if re.fullmatch(row[2], name))
+    return _Route(method, path, name, timeout, once=kind == "once", writes=kind != "read" and method != "GET",
+                  is_open=bool(re.fullmatch(_OPEN, name)))
+
+
+@dataclass(repr=False)
 class _Request:
-    def __init__(self, method: str, path: str, body: Mapping[str, Any] | None, headers: dict[str, str],
-                 timeout: float | None) -> None:
-        self.method = method
-        self.path = path
-        self.body = None if body is None else json.dumps(body, allow_nan=False).encode()
-        self.headers = headers
-        self.route = f"{method} {path.partition('?')[0]}"
-
-        self.once = False  # The route concerns one node, or cannot be repeated.
-        self.writes = False
-        if _CRYPTO.fullmatch(self.route):
-            default = 2
-        elif _SLOW.fullmatch(self.route):
-            default = 15
-        elif _ONE_NODE.fullmatch(self.route):
-            default = 15
-            self.once = True
-            self.writes = method != "GET"
-        elif _READ.fullmatch(self.route):
-            default = 3
-        else:
-            default = 5
-            self.writes = True
-        self.timeout = timeout or default
-        self.connect_timeout = timeout or 1
-
-
-@dataclass
-class _Failure(Exception):
-    """A failed attempt, and what follows from it."""
-
-    error: Error
-    retryable: bool = True
-    retry_after: float = 0
-    may_have_applied: bool = False
-    rate_limited: bool = False  # The caller has to slow down at all nodes.
-    settles: bool = False  # The node looked up the idempotency key, so no earlier attempt has been applied.
+    route: _Route
+    body: bytes | None
+    headers: dict[str, str]
+    timeout: float
+    connect_timeout: float
 
 
 class _Node:
@@ -435,12 +444,11 @@ class _Node:
         self.url = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{self.prefix}"
         self.tls = tls if url.scheme == "https" else None
         self.idle: list[tuple[http.client.HTTPConnection, float]] = []
-        self.silent_at = 0.0
-        self.refused_at = 0.0
+        self.failure = (False, -math.inf)  # whether the node last failed without a response, and when
 
-    def rank(self) -> tuple[float, float]:
-        """The node whose last failure is oldest comes first. Silence counts for more, because it costs a timeout."""
-        return self.silent_at, self.refused_at
+    def rank(self) -> tuple[bool, float]:
+        """Nodes that have failed come last, the latest last. Silence counts for more, because it costs a timeout."""
+        return self.failure if time.monotonic() - self.failure[1] < _AVOID_FOR else (False, -math.inf)
 
     def close(self) -> None:
         while entry := self.take_idle():
@@ -476,47 +484,53 @@ class _Node:
 
         if connection.sock:
             self.idle.append((connection, time.monotonic()))
-        self.silent_at = 0
 
-        if response.status == 200 and request.route in _NOT_JSON:
+        if response.status == 200 and request.route.name in _NOT_JSON:
             return body
         try:
-            parsed = json.loads(body)
+            parsed = json.loads(body.decode())
         except (ValueError, RecursionError):
             parsed = None
         if not isinstance(parsed, dict):
             raise self.refused(response, None)
-        is_health = request.route == "GET /v1/sys/health" and "sealed" in parsed  # also with status 501 or 503
-        if is_health or 200 <= response.status < 300:
+        if 200 <= response.status < 300 or (request.route.name == "GET /v1/sys/health" and "sealed" in parsed):
             return parsed
         raise self.refused(response, parsed.get("error"))
 
-    def lost(self, cause: Exception, sent: bool) -> _Failure:
-        self.silent_at = time.monotonic()
+    def lost(self, cause: Exception, sent: bool) -> Error:
+        self.failure = (True, time.monotonic())
         self.close()
 
         if isinstance(cause, ssl.SSLCertVerificationError):
-            message = f"{self.url}: certificate rejected: {cause.verify_message}; check LOCKSTEP_CACERT and the address"
-            return _Failure(Error("unavailable", message), retry_after=math.inf)
-        return _Failure(Error("unavailable", f"{self.url}: {cause}"), may_have_applied=sent)
+            error = Error("unavailable", f"{self.url}: certificate rejected: {cause.verify_message}; check "
+                                         "LOCKSTEP_CACERT and the address")
+            error.retry_after = math.inf
+        else:
+            error = Error("unavailable", f"{self.url}: {cause}")
+        error.reason = "response_lost" if sent else None
+        return error
 
-    def refused(self, response: http.client.HTTPResponse, detail: Any) -> _Failure:
+    def refused(self, response: http.client.HTTPResponse, detail: Any) -> Error:
         status = response.status
-        if not (isinstance(detail, dict) and isinstance(detail.get("code"), str)):
+        if not (isinstance(detail, dict) and isinstance(detail.get("code"), str)):  # such as a proxy's error page
             hint = " It may require https://." if status == 400 and not self.tls else ""
-            code = "throttled" if status == 429 else "invalid_request" if 300 <= status < 500 else "unavailable"
-            detail = {"code": code, "message": f"The response is not from Lockstep.{hint}", "reason": "not_a_node"}
-        error = Error(detail["code"], f"{self.url}: {detail.get('message')}", status, detail.get("request_id"))
-        foreign = detail.get("reason") == "not_a_node"
+            detail = {"message": f"The response is not from Lockstep.{hint}"}
+            if 300 <= status < 500:
+                detail["code"] = "throttled" if status == 429 else "invalid_request"
+            else:
+                detail |= {"code": "unavailable", "reason": "response_lost"}
 
-        retryable = status >= 500 or status == 429 or error.code in ("unavailable", *_MAY_LAST)
-        if retryable:
-            self.refused_at = time.monotonic()
-        retry_after = response.getheader("Retry-After", "")
-        return _Failure(error, retryable, retry_after=float(retry_after) if retry_after.isdecimal() else 0,
-                        may_have_applied=error.code in _MAY_HAVE_APPLIED or (foreign and error.code == "unavailable"),
-                        rate_limited=status == 429 and detail.get("reason") != "node_busy",
-                        settles=not (retryable or foreign or status in (401, 403, 412)))
+        error = Error(detail["code"], f"{self.url}: {detail.get('message')}", status, detail.get("request_id"))
+        error.reason = detail.get("reason")
+        if (seconds := response.getheader("Retry-After", "")).isdecimal():
+            error.retry_after = float(seconds)
+        if _is_retryable(error):
+            self.failure = (False, time.monotonic())
+        return error
+
+
+def _is_retryable(error: Error) -> bool:
+    return error.code in ("unavailable", "throttled", *_MAY_LAST) or (error.status or 0) >= 500
 
 
 def _is_open(sock: socket.socket) -> bool:
@@ -531,18 +545,24 @@ def _is_open(sock: socket.socket) -> bool:
 
 def _exchange(connection: http.client.HTTPConnection, prefix: str,
               request: _Request) -> tuple[http.client.HTTPResponse, bytes]:
+    route = request.route
+    deadline = time.monotonic() + request.timeout
     try:
         connection.sock.settimeout(request.timeout)
         try:
-            connection.request(request.method, prefix + request.path, request.body, request.headers)
+            connection.request(route.method, prefix + route.path, request.body, request.headers)
         except (ConnectionError, ssl.SSLEOFError):
             pass  # A node refuses a large body without reading it, and its response may have arrived.
 
+        body = bytearray()
         with connection.getresponse() as response:
-            body = response.read(None if request.route in _NOT_JSON else _MAX_RESPONSE)
-            if response.read(1) or response.length:
-                raise http.client.HTTPException("the response is incomplete or too large")
-            return response, body
+            while response.length != 0 and (part := response.read1(1 << 16)):
+                if body and route.name not in _NOT_JSON and (len(body) > _MAX_RESPONSE or time.monotonic() > deadline):
+                    raise http.client.HTTPException("the response is too large or too slow")
+                body += part
+            if response.length:
+                raise http.client.HTTPException("the response is incomplete")
+        return response, bytes(body)
     except BaseException:
         connection.close()
         raise
@@ -552,12 +572,15 @@ def _combine(errors: dict[_Node, Error]) -> Error:
     """A 429 decides the code, so that callers back off. Otherwise a node's response does."""
     main = max(errors.values(), key=lambda error: (error.status == 429, bool(error.request_id), bool(error.status)))
     message = "\n".join(["No node could serve the request.", *(error.message for error in errors.values())])
-    return Error(main.code, message, main.status, main.request_id)
+    error = Error(main.code, message, main.status, main.request_id)
+    error.reason = main.reason
+    error.retry_after = main.retry_after if main.status else 0
+    return error
 
 
 def _unknown(request: _Request, last: Error) -> Error:
     error = Error("outcome_unknown", f"The write may have been applied. {last.message}", last.status, last.request_id)
-    error.idempotency_key = None if request.once else request.headers["Idempotency-Key"]
+    error.idempotency_key = None if request.route.once else request.headers["Idempotency-Key"]
     error.__cause__ = last
     return error
 
@@ -606,6 +629,7 @@ def _segment(name: str) -> str:
     return urllib.parse.quote(name, safe="")
 
 
+@functools.lru_cache(maxsize=1024)
 def _key_path(key: str, operation: str) -> str:
     return f"/v1/keys/{_segment(key)}/{operation}"
 
