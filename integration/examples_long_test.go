@@ -141,7 +141,7 @@ func testInstalledClients(t *testing.T, env []string) {
 	check(t, os.WriteFile(filepath.Join(dir, "first.mjs"), []byte(node[1]), 0o600))
 
 	const venv = `/usr/bin/python3 -m venv --system-site-packages --without-pip venv; . venv/bin/activate
-		pip() { python -m pip -q "$@"; }; `
+		pip() { python -m pip -q "$@" --no-build-isolation; }; `
 	const commit = `git -C ../lockstep init -q; git -C ../lockstep add sdk
 		git -C ../lockstep -c user.name=test -c user.email=test@example.com commit -qm sdk; `
 	fromGit := strings.Replace(python[0], "../lockstep/sdk/python",

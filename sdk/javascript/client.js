@@ -9,6 +9,7 @@ import { hostname } from "node:os";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
+import { inspect } from "node:util";
 
 /**
  * @typedef {import("./types.js").Client} API
@@ -17,8 +18,9 @@ import { createSecureContext } from "node:tls";
  * @typedef {{header: string, renewAt: number, expiresAt: number}} Session
  */
 
-const SETTINGS = ["addr", "cacert", "sessionToken", "accessKeyId", "secretAccessKey", "clientCert", "clientKey", "role",
-  "webIdentityTokenFile", "account", "region", "site", "profile"];
+const SETTINGS = ["addr", "cacert", "account", "region", "site", "profile"];
+const CREDENTIALS = [["sessionToken"], ["accessKeyId", "secretAccessKey"], ["clientCert", "clientKey"],
+  ["role", "webIdentityTokenFile"]];
 
 // The first pattern that matches "METHOD PATH" gives a route's timeout and kind. A route of the kind "once" concerns
 // one node or cannot be repeated, so it is sent once, to the first address.
@@ -96,8 +98,8 @@ export class Client {
   #login;
 
   /** @param {Settings} settings */
-  constructor(settings) {
-    refuseUnknown(settings, [...SETTINGS, "timeoutMs", "retryForMs"]);
+  constructor(settings = {}) {
+    refuseUnknown(settings, [...SETTINGS, ...CREDENTIALS.flat(), "timeoutMs", "retryForMs"]);
     const { addr = "", sessionToken, accessKeyId, secretAccessKey, role, webIdentityTokenFile, account, region } =
       settings;
     if (settings.profile) {
@@ -137,10 +139,11 @@ export class Client {
 
   /** @param {Settings} [overrides] */
   static fromEnv(overrides = {}) {
+    const given = Object.fromEntries(Object.entries(overrides).filter(([, value]) => (value ?? null) !== null));
+    const kinds = CREDENTIALS.filter((names) => names.some((name) => given[name]));
+    const names = [SETTINGS, ...kinds.length ? kinds : CREDENTIALS].flat();
     const variable = (/** @type {string} */ name) => `LOCKSTEP_${name.replace(/[A-Z]/g, "_$&").toUpperCase()}`;
-    const settings = Object.fromEntries(SETTINGS.map((name) => [name, process.env[variable(name)]]));
-    const given = Object.entries(overrides).filter(([, value]) => value !== undefined && value !== null);
-    return new Client({ ...settings, ...Object.fromEntries(given) });
+    return new Client({ ...Object.fromEntries(names.map((name) => [name, process.env[variable(name)]])), ...given });
   }
 
   close() {
@@ -172,33 +175,33 @@ export class Client {
   /** @type {API["reEncrypt"]} */
   async reEncrypt(key, ciphertext, context, options = {}) {
     const { newContext, ...rest } = plain(options);
-    const body = { ciphertext: base64(ciphertext), source_encryption_context: plain(context ?? {}),
-      destination_encryption_context: plain(newContext ?? context ?? {}) };
+    const body = { ciphertext: base64(ciphertext), source_encryption_context: pairs(context),
+      destination_encryption_context: pairs(newContext ?? context) };
     return encrypted(await this.call("POST", keyPath(key, "re-encrypt"), body, rest));
   }
 
   /** @type {API["encryptBatch"]} */
   async encryptBatch(key, items, options) {
-    const bodies = Array.from(items, ([data, context]) => item(context, { plaintext: base64(data) }));
+    const bodies = [...items].map(([data, context]) => item(context, { plaintext: base64(data) }));
     return this.#batch(keyPath(key, "encrypt-batch"), bodies, encrypted, options);
   }
 
   /** @type {API["decryptBatch"]} */
   async decryptBatch(items, options) {
-    const bodies = Array.from(items, ([data, context]) => item(context, { ciphertext: base64(data) }));
+    const bodies = [...items].map(([data, context]) => item(context, { ciphertext: base64(data) }));
     return this.#batch("/v1/decrypt-batch", bodies, plaintext, options);
   }
 
   /** @type {API["generateDataKeyBatch"]} */
   async generateDataKeyBatch(key, contexts, options = {}) {
     const { size = 32, ...rest } = plain(options);
-    const bodies = Array.from(contexts, (context) => item(context, { number_of_bytes: size }));
+    const bodies = [...contexts].map((context) => item(context, { number_of_bytes: size }));
     return this.#batch(keyPath(key, "generate-data-key-batch"), bodies, dataKey, rest);
   }
 
   /** @type {API["reEncryptBatch"]} */
   async reEncryptBatch(key, items, options) {
-    const bodies = Array.from(items, ([data, context]) => item(context, { ciphertext: base64(data) }));
+    const bodies = [...items].map(([data, context]) => item(context, { ciphertext: base64(data) }));
     return this.#batch(keyPath(key, "re-encrypt-batch"), bodies, encrypted, options);
   }
 
@@ -230,14 +233,15 @@ export class Client {
     const query = version === undefined ? "" : `?version=${encodeURIComponent(version)}`;
     const response = await this.call("GET", `/v1/secrets/${segment(name)}/value${query}`, undefined, rest);
     const value = Buffer.from(response.value, "base64");
-    return { value, fields: JSON.parse(value.toString()), version: response.version.version };
+    const { version: found } = response.version;
+    return printedAs({ version: found }, { value, fields: JSON.parse(value.toString()), version: found });
   }
 
   /** @type {API["putSecret"]} */
   async putSecret(name, value, options = {}) {
     const { cas, ...rest } = plain(options);
-    if (cas !== undefined && !Number.isInteger(cas)) throw new TypeError("cas must be a version number");
-    const bytes = value instanceof Uint8Array ? value : Buffer.from(JSON.stringify(plain(value)));
+    if ("cas" in options && !Number.isInteger(cas)) throw new TypeError("cas must be a version number");
+    const bytes = value instanceof Uint8Array ? value : Buffer.from(JSON.stringify(plain(value), exactly));
     const body = { value: base64(bytes), cas };
     return (await this.call("POST", `/v1/secrets/${segment(name)}/value`, body, rest)).version.version;
   }
@@ -368,10 +372,15 @@ export class Client {
       throw new LockstepError("invalid_identity_token", detail);
     });
 
+    const token = content.replace(/[^!-~]/g, ""); // also a byte order mark, and UTF-16
+    if (!token) {
+      throw new LockstepError("invalid_identity_token", "The file in LOCKSTEP_WEB_IDENTITY_TOKEN_FILE is empty.");
+    }
+
     const body = {
       role_arn: this.#role,
       role_session_name: hostname().replace(/[^\w+=,.@-]/g, "-").slice(0, 64).padEnd(2, "-"),
-      web_identity_token: content.replace(/[^!-~]/g, ""), // also a byte order mark, and UTF-16
+      web_identity_token: token,
     };
     const request = new Request("POST", "/v1/assume-role-with-web-identity", body, this.#headers, this.#timeoutMs);
     const response = await this.#send(request);
@@ -413,7 +422,7 @@ class Request {
 /** One address with its connections. */
 class Node {
   failedAt = -Infinity;
-  silent = false; // It last failed without a response.
+  silent = ""; // If it last failed without a response, this says how.
   quick = new Queue();
   slow = new Queue(); // Writes that wait for a leader must not hold up decryption.
 
@@ -455,9 +464,8 @@ class Node {
     try {
       if (turn) await turn;
       request.signal?.throwIfAborted();
-      if (this.silent && this.failedAt > failedAt) { // The whole queue costs one timeout.
-        throw new LockstepError("unavailable", `${this.url}: it has not responded to another request`);
-      }
+      // If the node has failed during the wait, the whole queue moves on, and so costs one timeout.
+      if (this.silent && this.failedAt > failedAt) throw new LockstepError("unavailable", this.silent);
       return this.interpret(request, ...await this.exchange(request));
     } finally {
       queue.leave();
@@ -534,20 +542,21 @@ class Node {
     const error = new LockstepError(detail.code, `${this.url}: ${detail.message}`, status, detail.request_id);
     error.reason = detail.reason;
     error.retryAfterMs = Number(headers["retry-after"]) * 1000 || 0;
-    if (isRetryable(error)) Object.assign(this, { failedAt: performance.now(), silent: false });
+    if (isRetryable(error)) Object.assign(this, { failedAt: performance.now(), silent: "" });
     throw error;
   }
 
   /** @type {(cause: NodeJS.ErrnoException, request: Request, socket: any) => LockstepError} */
   lost(cause, request, socket) {
-    Object.assign(this, { failedAt: performance.now(), silent: true });
+    this.failedAt = performance.now();
+    this.silent = `${this.url}: ${cause.message || cause.code}`;
     this.close();
 
     if (socket?.authorizationError) {
       const detail = `${this.url}: certificate rejected: ${cause.message}; check LOCKSTEP_CACERT and the address`;
       return Object.assign(new LockstepError("unavailable", detail), { retryAfterMs: Infinity });
     }
-    const error = new LockstepError("unavailable", `${this.url}: ${cause.message || cause.code}`);
+    const error = new LockstepError("unavailable", this.silent);
     return Object.assign(error, { reason: request.inFlight ? "response_lost" : undefined });
   }
 }
@@ -668,6 +677,30 @@ function plain(value) {
   return value;
 }
 
+/** @param {object} [context] */
+function pairs(context) {
+  if (Object.values(plain(context ?? {})).some((value) => typeof value !== "string")) { // JSON would drop undefined.
+    throw new TypeError("the values of an encryption context must be strings");
+  }
+  return context ?? undefined;
+}
+
+/**
+ * Refuses a field that JSON would drop, or whose digits were lost when it was parsed.
+ * @type {(name: string, value: any) => any}
+ */
+function exactly(name, value) {
+  if (value === undefined || value?.type === "Buffer" || (typeof value === "number" && !(Math.abs(value) < 2 ** 53))) {
+    throw new TypeError(`the field "${name}" has no exact JSON form: pass the secret's JSON text as a Buffer`);
+  }
+  return value;
+}
+
+/** @type {<T extends object>(visible: object, result: T) => T} */
+function printedAs(visible, result) {
+  return Object.defineProperty(result, inspect.custom, { value: () => visible });
+}
+
 /** @type {(options: object, names: string[]) => void} */
 function refuseUnknown(options, names) {
   const other = Object.keys(plain(options)).find((name) => !names.includes(name));
@@ -702,11 +735,14 @@ function whole(pattern) {
 /** @type {(key: string, operation: string) => string} */
 const keyPath = (key, operation) => `/v1/keys/${segment(key)}/${operation}`;
 /** @type {(context: object | undefined, fields: object) => object} */
-const item = (context, fields) => ({ ...fields, encryption_context: plain(context ?? undefined) });
+const item = (context, fields) => ({ ...fields, encryption_context: pairs(context) });
 /** @type {(response: any) => Buffer} */
 const plaintext = (response) => Buffer.from(response.plaintext, "base64");
 /** @type {(response: any) => import("./types.js").Encrypted} */
 const encrypted = ({ ciphertext, key_id: keyId, key_version: keyVersion }) =>
   ({ ciphertext: Buffer.from(ciphertext, "base64"), keyId, keyVersion });
 /** @type {(response: any) => import("./types.js").DataKey} */
-const dataKey = (response) => ({ ...encrypted(response), plaintext: plaintext(response) });
+const dataKey = (response) => {
+  const visible = encrypted(response);
+  return printedAs(visible, { ...visible, plaintext: plaintext(response) });
+};

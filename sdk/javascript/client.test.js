@@ -33,6 +33,7 @@ test("encryption", async () => {
 test("re-encryption keeps the context", async () => {
   const key = await client.generateDataKey("alias/app", ROW);
   assert.equal(key.plaintext.length, 32);
+  assert.doesNotMatch(inspect(key), /plaintext/);
 
   let moved = await client.reEncrypt("alias/app", key.ciphertext, ROW);
   assert.deepEqual(await client.decrypt(moved.ciphertext, ROW), key.plaintext);
@@ -77,7 +78,9 @@ test("secrets", async () => {
   }
 
   assert.equal((await client.getSecret(name)).value.toString(), '{"a":1}');
-  assert.deepEqual((await client.getSecret(name, { version: 1 })).fields, { password: "häßlich" });
+  const first = await client.getSecret(name, { version: 1 });
+  assert.deepEqual(first.fields, { password: "häßlich" });
+  assert.doesNotMatch(inspect(first), /password|Buffer/);
 });
 
 test("an oversized write is refused", async () => {
@@ -92,6 +95,11 @@ test("arguments that would be lost are refused", async () => {
   for (const call of [
     () => client.encrypt("alias/app", "text"),
     () => client.encrypt("alias/app", TEXT, new Map([["row", "17"]])),
+    () => client.encrypt("alias/app", TEXT, { row: undefined }),
+    () => client.generateDataKeyBatch("alias/app", 3),
+    () => client.putSecret("kv/a", { password: undefined }),
+    () => client.putSecret("kv/a", JSON.parse('{"id": 1234567890123456789}')),
+    () => client.putSecret("kv/a", {}, { cas: undefined }),
     () => client.putSecret("kv/a", {}, 3),
     () => client.putSecret("kv/a", {}, { cas: NaN }),
     () => client.putSecret("kv/a", {}, { version: 3 }),
@@ -109,6 +117,15 @@ test("each fault of a setting names its variable but not its value", async () =>
     assert.match(printed, new RegExp(`LOCKSTEP_${name.replace(/[A-Z]/g, "_$&").toUpperCase()}`));
     assert.doesNotMatch(printed, /hunter2/);
   }
+});
+
+test("overrides", async (t) => {
+  t.after(() => ["LOCKSTEP_SESSION_TOKEN", "LOCKSTEP_REGION"].forEach((name) => delete process.env[name]));
+  process.env.LOCKSTEP_SESSION_TOKEN = "wrong";
+  process.env.LOCKSTEP_REGION = "xx-nowhere-1";
+
+  await Client.fromEnv({ role: "pod", region: "" }).encrypt("alias/app", TEXT);
+  await assert.rejects(Client.fromEnv({ role: "pod", region: undefined }).encrypt("alias/app", TEXT), /region/i);
 });
 
 test("printing hides credentials", async () => {

@@ -14,9 +14,9 @@ export interface Settings {
   webIdentityTokenFile?: string;
   account?: string;
   region?: string;
-  /** Not supported. Pass "" to ignore the variable. */
+  /** Not supported. */
   site?: "";
-  /** Not supported. Pass "" to ignore the variable. */
+  /** Not supported. */
   profile?: "";
   /** Replaces the time limits of each attempt. */
   timeoutMs?: number;
@@ -89,7 +89,10 @@ export class BatchError<Result = unknown> extends LockstepError {
 /** Calls one cluster. Create one client and share it. */
 export class Client {
   constructor(settings: Settings);
-  /** Returns a client that the LOCKSTEP_ variables configure. It does not connect. */
+  /**
+   * Returns a client that the LOCKSTEP_ variables configure. To ignore a variable, override it with "". A credential
+   * among the overrides hides the other kinds in the environment.
+   */
   static fromEnv(overrides?: Settings): Client;
   /** Closes the idle connections. A later call opens new ones. */
   close(): void;

@@ -41,6 +41,7 @@ class Methods(Case):
         self.assertEqual(error.status, 400)
         self.assertIn(error.request_id, str(error))
         self.assertRaises(TypeError, client.encrypt, "alias/app", "text")
+        self.assertRaises(TypeError, client.encrypt, "alias/app", b"a", {"row": None})
 
     def test_re_encryption_keeps_the_context(self):
         key = client.generate_data_key("alias/app", ROW)
@@ -86,6 +87,8 @@ class Methods(Case):
         first = client.get_secret(name, version=1)
         self.assertEqual(first.fields, {"password": "häßlich"})
         self.assertNotIn("password", repr(first))
+        first.fields["password"] = "changed"
+        self.assertEqual(first.fields, {"password": "changed"})
         self.assertRaises(ValueError, client.get_secret, "..")
 
     def test_oversized_write_is_refused(self):
@@ -160,10 +163,10 @@ class Time(Case):
 
 
 class Settings(Case):
-    def test_none_keeps_the_variable(self):
-        with mock.patch.dict(os.environ, LOCKSTEP_REGION="xx-nowhere-1"):
-            self.assertRaises(Error, Client.from_env(region=None).encrypt, "alias/app", b"a")
-            Client.from_env(region="").encrypt("alias/app", b"a")
+    def test_overrides(self):
+        with mock.patch.dict(os.environ, LOCKSTEP_SESSION_TOKEN="wrong", LOCKSTEP_REGION="xx-nowhere-1"):
+            Client.from_env(role="pod", region="").encrypt("alias/app", b"a")
+            self.assertRaisesRegex(Error, "(?i)region", Client.from_env(role="pod", region=None).encrypt, "a", b"a")
 
     def test_each_fault_names_its_variable_but_not_its_value(self):
         for name in ("addr", "cacert", "client_cert", "client_key", "session_token", "secret_access_key", "region",

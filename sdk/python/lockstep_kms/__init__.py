@@ -32,8 +32,8 @@ Context = Mapping[str, str] | None
 _Path = str | os.PathLike[str] | None
 _T = TypeVar("_T")
 
-_VARIABLES = ("addr cacert session_token access_key_id secret_access_key client_cert client_key role "
-              "web_identity_token_file account region site profile").split()
+_CREDENTIALS = [{"session_token"}, {"access_key_id", "secret_access_key"}, {"client_cert", "client_key"},
+                {"role", "web_identity_token_file"}]
 
 # The first pattern that matches "METHOD PATH" gives a route's timeout and kind. A route of the kind "once" concerns one
 # node or cannot be repeated, so it is sent once, to the first address.
@@ -107,12 +107,9 @@ class PublicKey:
 
 @dataclass(frozen=True)
 class Secret:
-    value: bytes = field(repr=False)  # a JSON object
+    fields: dict[str, Any] = field(repr=False)
+    value: bytes = field(repr=False)  # the JSON text of the fields
     version: int
-
-    @property
-    def fields(self) -> dict[str, Any]:
-        return dict(json.loads(self.value))
 
 
 class Client:
@@ -165,9 +162,13 @@ class Client:
 
     @classmethod
     def from_env(cls, **overrides: Any) -> "Client":
-        """Returns a client that the LOCKSTEP_ variables configure. To ignore a variable, override it with ''."""
-        settings: dict[str, Any] = {name: os.environ.get(f"LOCKSTEP_{name.upper()}", "") for name in _VARIABLES}
-        return cls(**settings | {name: value for name, value in overrides.items() if value is not None})
+        """Returns a client that the LOCKSTEP_ variables configure. To ignore a variable, override it with ''. A
+        credential among the overrides hides the other kinds in the environment."""
+        given = {name: value for name, value in overrides.items() if value is not None}
+        kinds = [names for names in _CREDENTIALS if any(map(given.get, names))] or _CREDENTIALS
+        names = {"addr", "cacert", "account", "region", "site", "profile"}.union(*kinds)
+        settings: dict[str, Any] = {name: os.environ.get(f"LOCKSTEP_{name.upper()}", "") for name in names}
+        return cls(**settings | given)
 
     def __repr__(self) -> str:
         return f"Client({[node.url for node in self._nodes]})"
@@ -201,8 +202,8 @@ class Client:
     def re_encrypt(self, key: str, ciphertext: bytes, context: Context = None, *,
                    new_context: Context = None) -> Encrypted:
         """Moves a ciphertext to the current version of key. It keeps its context, unless new_context is given."""
-        body = {"ciphertext": _base64(ciphertext), "source_encryption_context": dict(context or {}),
-                "destination_encryption_context": dict((context or {}) if new_context is None else new_context)}
+        body = _item(ciphertext=_base64(ciphertext), source_encryption_context=_context(context),
+                     destination_encryption_context=_context(context if new_context is None else new_context))
         return _encrypted(self.call("POST", _key_path(key, "re-encrypt"), body))
 
     def encrypt_batch(self, key: str, items: Iterable[tuple[bytes, Context]]) -> list[Encrypted]:
@@ -242,7 +243,8 @@ class Client:
     def get_secret(self, name: str, *, version: int | None = None) -> Secret:
         query = "" if version is None else f"?version={version:d}"
         response = self.call("GET", f"/v1/secrets/{_segment(name)}/value{query}")
-        return Secret(base64.b64decode(response["value"]), response["version"]["version"])
+        value = base64.b64decode(response["value"])
+        return Secret(json.loads(value), value, response["version"]["version"])
 
     def put_secret(self, name: str, value: Mapping[str, Any] | bytes, *, cas: int | None = None,
                    idempotency_key: str | None = None) -> int:
@@ -262,7 +264,7 @@ class Client:
 
         request = self._request(method, path, body, timeout)
         if request.route.writes:
-            request.headers["Idempotency-Key"] = _printable(idempotency_key or uuid.uuid4().hex, "idempotency_key")
+            request.headers["Idempotency-Key"] = _printable(str(idempotency_key or uuid.uuid4()), "idempotency_key")
         if request.route.is_open:
             return self._send(request, self._retry_for)
 
@@ -373,6 +375,8 @@ class Client:
         except OSError as error:  # The path is omitted, because it may be a token that was set by mistake.
             message = f"LOCKSTEP_WEB_IDENTITY_TOKEN_FILE must name a readable file: {error.strerror}."
             raise Error("invalid_identity_token", message) from None
+        if not token:
+            raise Error("invalid_identity_token", "The file in LOCKSTEP_WEB_IDENTITY_TOKEN_FILE is empty.")
 
         name = re.sub(r"[^A-Za-z0-9_+=,.@-]", "-", socket.gethostname())[:64].ljust(2, "-")
         body = {"role_arn": self._role, "role_session_name": name, "web_identity_token": token}
@@ -638,8 +642,15 @@ def _base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
+def _context(context: Context) -> dict[str, str] | None:
+    pairs = None if context is None else dict(context)
+    if pairs and not all(isinstance(value, str) for value in pairs.values()):  # A node would read None as "".
+        raise TypeError("the values of an encryption context must be strings")
+    return pairs
+
+
 def _item(context: Context = None, **fields: Any) -> dict[str, Any]:
-    fields["encryption_context"] = None if context is None else dict(context)
+    fields["encryption_context"] = _context(context)
     return {name: value for name, value in fields.items() if value is not None}
 
 
