@@ -344,7 +344,7 @@ func TestArchitectureShowsEveryPackage(t *testing.T) {
 // CONTRIBUTING.md says where a change begins: that is there.
 func TestChangesBeginWhereContributingSays(t *testing.T) {
 	table := manual.Section(t, "CONTRIBUTING.md", "How do I add ...")
-	named := regexp.MustCompile("`((?:[a-z]+/)+[a-z]+(?:\\.go|\\.md)?)`").FindAllStringSubmatch(table, -1)
+	named := regexp.MustCompile("`((?:[\\w-]+/)+[\\w.-]+|[\\w-]+\\.(?:go|md))`").FindAllStringSubmatch(table, -1)
 	if len(named) < 20 {
 		t.Fatalf("%d files are named", len(named))
 	}

@@ -16,18 +16,20 @@ func TestIndexLinksEveryPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	pages := 0
 	err = fs.WalkDir(docs, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || path.Ext(name) != ".md" || name == "README.md" {
 			return err
 		}
+		pages++
 		page, err := fs.ReadFile(docs, name)
 		if !strings.HasPrefix(string(page), "This page has moved") && !strings.Contains(string(index), "]("+name+")") {
 			t.Errorf("docs/README.md has no link to %s", name)
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || pages < 20 {
+		t.Fatalf("%d pages were found: %v", pages, err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 func TestMissingRequirementsFailInCI(t *testing.T) {
 	bypass := regexp.MustCompile(`exec\.LookPath\(|[eE]nv\("CI"\)|\.Skipf?\((err\)|.*(install|missing|\broot\b))|` +
 		`Gete?uid\(\) == 0`)
+	files := 0
 	err := fs.WalkDir(os.DirFS("."), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -28,12 +29,13 @@ func TestMissingRequirementsFailInCI(t *testing.T) {
 		if err != nil || !strings.Contains(string(source), `"testing"`) {
 			return err
 		}
+		files++
 		for _, found := range bypass.FindAll(source, -1) {
 			t.Errorf("%s has %s: use internal/testutil/need, or give the reason if CI may skip too", name, found)
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || files < 100 {
+		t.Fatalf("%d files of tests were found: %v", files, err)
 	}
 }

@@ -94,6 +94,7 @@ func TestEveryRouteHasABoundedCost(t *testing.T) {
 // Every package with a door has its walk.
 func TestEveryDoorHasAWalkOfCosts(t *testing.T) {
 	files, _ := filepath.Glob("../api/*/*.go")
+	doors := map[string]bool{}
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {
@@ -105,8 +106,12 @@ func TestEveryDoorHasAWalkOfCosts(t *testing.T) {
 		if name := filepath.Base(dir); !isDoor || name == "door" || name == "sys" {
 			continue
 		}
+		doors[dir] = true
 		if walk, _ := os.ReadFile(filepath.Join(dir, "cost_test.go")); !strings.Contains(string(walk), ".Walk") {
 			t.Errorf("%s has no cost_test.go that walks its routes with package costtest", dir)
 		}
+	}
+	if len(doors) < 7 {
+		t.Errorf("only these doors were found: %v", doors)
 	}
 }

@@ -238,7 +238,8 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 		t.Fatal(len(files), err)
 	}
 	nested, _ := filepath.Glob("*/*/*.go")
-	for _, file := range append(files, nested...) {
+	ofPrincipals, _ := filepath.Glob("../auth/*.go")
+	for _, file := range slices.Concat(files, nested, ofPrincipals) {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -248,6 +249,11 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 		}
 		for _, name := range regexp.MustCompile(`"((?:aws|kms):[a-z]+)"`).FindAllStringSubmatch(string(source), -1) {
 			known = append(known, name[1])
+		}
+	}
+	for _, name := range []string{"aws:sourceip", "aws:principalarn"} { // One is in service, and one in auth.
+		if !slices.Contains(known[len(inPage):], name) {
+			t.Errorf("the search of the source missed %s", name)
 		}
 	}
 	slices.Sort(known)

@@ -93,6 +93,9 @@ func inSources(t *testing.T, door, pattern string) (all [][]string) {
 		}
 		all = append(all, regexp.MustCompile(pattern).FindAllStringSubmatch(string(source), -1)...)
 	}
+	if len(all) == 0 {
+		t.Fatalf("nothing in api/%s matches %s", door, pattern)
+	}
 	return all
 }
 

@@ -90,6 +90,7 @@ func TestEveryDoorIsWalked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	doors := 0
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {
@@ -97,10 +98,16 @@ func TestEveryDoorIsWalked(t *testing.T) {
 		}
 		pkg := filepath.Base(filepath.Dir(file))
 		// Package sys has no operations, and the console's own tests cover its pages.
-		if bytes.Contains(source, []byte("\ntype Door struct {")) && pkg != "sys" && pkg != "console" &&
-			!bytes.Contains(walks, []byte(`/api/`+pkg+`"`)) {
+		if !bytes.Contains(source, []byte("\ntype Door struct {")) || pkg == "sys" || pkg == "console" {
+			continue
+		}
+		doors++
+		if !bytes.Contains(walks, []byte(`/api/`+pkg+`"`)) {
 			t.Errorf("doors_test.go does not know the door api/%s: open it in newFront, and say in ways what it serves", pkg)
 		}
+	}
+	if doors < 6 {
+		t.Errorf("only %d doors were found", doors)
 	}
 }
 

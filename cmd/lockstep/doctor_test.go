@@ -35,15 +35,17 @@ func TestAdviceCanBeTyped(t *testing.T) {
 			}
 		}
 	}
+	remedies := 0
 	for _, l := range limits.All {
 		for _, line := range quoted.FindAllStringSubmatch(l.Remedy, -1) {
+			remedies++
 			if err := validateCommandLine(line[1], false); err != nil {
 				t.Errorf("%s: %s: %v", l.Name, line[0], err)
 			}
 		}
 	}
-	if seen < 10 {
-		t.Errorf("only %d commands were found", seen)
+	if seen < 10 || remedies < 10 {
+		t.Errorf("only %d commands were found in advice, and %d in remedies", seen, remedies)
 	}
 }
 

@@ -2,8 +2,7 @@ package main
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -47,20 +46,13 @@ func TestPolicyLintIsSilentOnExamples(t *testing.T) {
 			lint("guides", kind, `{"Version":"2012-10-17","Statement":[`+statements+`]}`)
 		}
 	}
-	pages, err := filepath.Glob("../../docs/*/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	start := regexp.MustCompile(`\{\s*"(Version|Statement)"`)
 	found := 0
-	for _, page := range append(pages, "../../README.md") {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, part := range strings.SplitAfter(string(text), "\n") {
-			_, rest, _ := strings.Cut(string(text), part)
+	for page, text := range pages(t) {
+		for _, at := range start.FindAllStringIndex(text, -1) {
 			var policy json.RawMessage
-			if !strings.HasPrefix(part, `{"Version"`) || json.NewDecoder(strings.NewReader(part+rest)).Decode(&policy) != nil {
+			if err := json.NewDecoder(strings.NewReader(text[at[0]:])).Decode(&policy); err != nil {
+				t.Errorf("%s: %v: %.100s", page, err, text[at[0]:])
 				continue
 			}
 			found++

@@ -92,13 +92,15 @@ func TestPagesLinkToWhatIsThere(t *testing.T) {
 			headings[path+"#"+strings.ReplaceAll(anchor, " ", "-")] = true
 		}
 	}
+	links, seen := regexp.MustCompile(`(?m)(?:\]\(|^\[[^\]^]+\]: +)([^)\s]+)`), 0
 	for path, text := range all {
 		prose, _ := manual.Split(text)
-		for _, link := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(prose, -1) {
+		for _, link := range links.FindAllStringSubmatch(prose, -1) {
 			file, anchor, named := strings.Cut(link[1], "#")
 			if strings.Contains(link[1], "://") {
 				continue
 			}
+			seen++
 			to := path
 			if file != "" {
 				to = filepath.Join(filepath.Dir(path), file)
@@ -107,6 +109,9 @@ func TestPagesLinkToWhatIsThere(t *testing.T) {
 				t.Errorf("%s: nothing is at %s", path, link[1])
 			}
 		}
+	}
+	if seen < 200 {
+		t.Errorf("only %d links were found", seen)
 	}
 }
 

@@ -22,7 +22,11 @@ func TestCloudWatchSection(t *testing.T) {
 		}
 		return row[1] + " `node`" // The scrape configuration adds this label.
 	}
-	for _, metric := range regexp.MustCompile(`lockstep_\w+`).FindAllString(section, -1) {
+	named := regexp.MustCompile(`lockstep_\w+`).FindAllString(section, -1)
+	if len(named) < 5 {
+		t.Errorf("the section names only the metrics %q", named)
+	}
+	for _, metric := range named {
 		labelsOf(metric)
 	}
 	config := manual.BlockWith(t, page, `"metric_declaration":`)
@@ -32,7 +36,7 @@ func TestCloudWatchSection(t *testing.T) {
 		Selectors  []string `json:"metric_selectors"`
 	}
 	err := json.NewDecoder(strings.NewReader(list)).Decode(&declarations)
-	if err != nil || !json.Valid([]byte(config)) {
+	if err != nil || len(declarations) == 0 || !json.Valid([]byte(config)) {
 		t.Fatalf("the agent's configuration is no JSON, or declares no metrics: %v", err)
 	}
 	for _, d := range declarations {
