@@ -7,7 +7,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/server/memory"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 const (
@@ -16,10 +15,7 @@ const (
 	budgetTimeout = 3 * time.Second
 )
 
-func (n *node) serveBudget(_ context.Context, p transport.Peer, _ struct{}) (memory.Budget, error) {
-	if !n.cluster.IsMember(p) {
-		return memory.Budget{}, rpc.Errorf(rpc.KindNoMember, "node %s is not a member", p.Name)
-	}
+func (n *node) serveBudget(context.Context, struct{}) (memory.Budget, error) {
 	return memory.Measure(n.fsm), nil
 }
 

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -16,7 +15,6 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 	"github.com/lockstep-kms/lockstep/storage"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 var localCaller = sys.Caller{Addr: "127.0.0.1", Loopback: true}
@@ -125,35 +123,6 @@ func TestInterruptedDecryptionLeavesTheNodeSealed(t *testing.T) {
 				t.Error("the node kept the keys")
 			}
 		})
-	}
-}
-
-func TestNodeCertificateAloneNeitherSealsNorQueries(t *testing.T) {
-	t.Parallel()
-	n, _ := startUnsealed(t)
-	ca, err := transport.LoadCA(filepath.Dir(n.cfg.PeerTLS.CAFile))
-	st.Want(t, "load the CA", err, "")
-	pair, err := ca.IssueNode("outsider", nil, transport.Validity{})
-	st.Want(t, "issue", err, "")
-	cert, err := pair.TLS()
-	st.Want(t, "parse", err, "")
-	hello := transport.Hello{NodeID: strings.Repeat("ab", 16), FeatureLevel: fsm.NewestLevel}
-	outsider, err := transport.New(transport.Config{
-		Listen: "127.0.0.1:0", Cert: cert, CA: ca.Pool(), Name: "outsider",
-		Local:   func() transport.Hello { return hello },
-		Check:   func(transport.Peer) error { return nil },
-		Resolve: func(string) (string, error) { return n.cfg.PeerAddr, nil },
-	})
-	st.Want(t, "listen", err, "")
-	defer outsider.Close()
-	for _, method := range []string{methodAsk, methodSeal} {
-		_, err := outsider.Call(t.Context(), n.cfg.Name, method, nil)
-		if err == nil || !strings.Contains(err.Error(), "outsider is not a member of this cluster.") {
-			t.Errorf("%s: got %v", method, err)
-		}
-	}
-	if n.catalog.Sealed() {
-		t.Error("the node was sealed")
 	}
 }
 

@@ -54,55 +54,76 @@ func (e rpcError) RPCCode() string { return string(e.err.Code) }
 
 // registerPeerHandlers registers the handlers for calls from other nodes.
 func (n *node) registerPeerHandlers() {
-	rpc.Handle(n.transport, methodBudget, n.serveBudget)
-	n.transport.Handle(methodShare, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
-		defer secret.Wipe(payload)
-		arrived := time.Now()
-		c, err := n.configToUnseal(ctx)
-		var age time.Duration
-		var share []byte
-		if err == nil {
-			age, share, err = readShare(payload)
-		}
-		if err == nil {
-			// Add the time spent waiting here to the share's age. max guards against overflow of the sum.
-			err = n.submitRelayed(ctx, p, c, share, max(age, age+time.Since(arrived)))
-		}
-		if err != nil {
-			return nil, rpcError{kms.AsError(err)}
-		}
-		return nil, nil
-	})
-	n.transport.Handle(methodSeal, func(ctx context.Context, p transport.Peer, _ []byte) ([]byte, error) {
-		rec := n.newPeerRecord(ctx, p, kms.OpSeal.Name)
-		if !n.cluster.IsMember(p) {
-			err := kms.Errorf(kms.CodeAccessDenied, "Node %s is not a member of this cluster.", p.Name)
-			n.finishPeerRecord(ctx, rec, err)
-			return nil, rpcError{err}
-		}
-		n.sealOnPurpose(ctx, p.Name, true)
-		n.finishPeerRecord(ctx, rec, nil)
-		return nil, nil
-	})
-	n.transport.Handle(methodAsk, func(ctx context.Context, p transport.Peer, question []byte) ([]byte, error) {
-		if !n.cluster.IsMember(p) {
-			return nil, rpcError{kms.Errorf(kms.CodeAccessDenied, "Node %s is not a member of this cluster.", p.Name)}
-		}
-		answer, err := n.service.Answer(ctx, question)
-		if err != nil {
-			return nil, rpcError{kms.AsError(err)}
-		}
-		return answer, nil
-	})
-	n.transport.Handle(methodOperatorSeal, func(context.Context, transport.Peer, []byte) ([]byte, error) {
-		return autounseal.EncodeOperatorSeal(n.dir.OperatorSeal()), nil
-	})
-	n.transport.Handle(methodSealStatus, func(context.Context, transport.Peer, []byte) ([]byte, error) {
-		if n.catalog.Sealed() {
-			return []byte{1}, nil
-		}
-		return []byte{0}, nil
-	})
+	rpc.Handle(n.transport, methodBudget, n.cluster.OnlyMembers, n.serveBudget)
+	n.transport.Handle(methodSeal, n.onlyMembersSeal, n.serveSeal)
+	n.transport.Handle(methodAsk, n.onlyMembers, n.serveQuestion)
+
+	// A sealed node may not know the members yet. A share proves itself, and the rest is no secret.
+	n.transport.Handle(methodShare, transport.AnyPeer, n.serveShare)
+	n.transport.Handle(methodOperatorSeal, transport.AnyPeer, n.serveOperatorSeal)
+	n.transport.Handle(methodSealStatus, transport.AnyPeer, n.serveSealStatus)
+}
+
+// onlyMembers refuses with an error that the caller passes on to its client.
+func (n *node) onlyMembers(_ context.Context, p transport.Peer) error {
+	if !n.cluster.IsMember(p) {
+		return rpcError{kms.Errorf(kms.CodeAccessDenied, "Node %s is not a member of this cluster.", p.Name)}
+	}
+	return nil
+}
+
+// onlyMembersSeal also audits a refusal.
+func (n *node) onlyMembersSeal(ctx context.Context, p transport.Peer) error {
+	err := n.onlyMembers(ctx, p)
+	if refusal, ok := errors.AsType[rpcError](err); ok {
+		n.finishPeerRecord(ctx, n.newPeerRecord(ctx, p, kms.OpSeal.Name), refusal.err)
+	}
+	return err
+}
+
+func (n *node) serveShare(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
+	defer secret.Wipe(payload)
+	arrived := time.Now()
+	c, err := n.configToUnseal(ctx)
+	var age time.Duration
+	var share []byte
+	if err == nil {
+		age, share, err = readShare(payload)
+	}
+	if err == nil {
+		// Add the time spent waiting here to the share's age. max guards against overflow of the sum.
+		err = n.submitRelayed(ctx, p, c, share, max(age, age+time.Since(arrived)))
+	}
+	if err != nil {
+		return nil, rpcError{kms.AsError(err)}
+	}
+	return nil, nil
+}
+
+func (n *node) serveSeal(ctx context.Context, p transport.Peer, _ []byte) ([]byte, error) {
+	rec := n.newPeerRecord(ctx, p, kms.OpSeal.Name)
+	n.sealOnPurpose(ctx, p.Name, true)
+	n.finishPeerRecord(ctx, rec, nil)
+	return nil, nil
+}
+
+func (n *node) serveQuestion(ctx context.Context, _ transport.Peer, question []byte) ([]byte, error) {
+	answer, err := n.service.Answer(ctx, question)
+	if err != nil {
+		return nil, rpcError{kms.AsError(err)}
+	}
+	return answer, nil
+}
+
+func (n *node) serveOperatorSeal(context.Context, transport.Peer, []byte) ([]byte, error) {
+	return autounseal.EncodeOperatorSeal(n.dir.OperatorSeal()), nil
+}
+
+func (n *node) serveSealStatus(context.Context, transport.Peer, []byte) ([]byte, error) {
+	if n.catalog.Sealed() {
+		return []byte{1}, nil
+	}
+	return []byte{0}, nil
 }
 
 // submitRelayed submits a share that another node relayed. Shares are relayed repeatedly, so it skips the audit record

@@ -9,7 +9,7 @@ import (
 // BenchmarkCall measures a round trip over loopback, including TLS, both serially and concurrently on one connection.
 func BenchmarkCall(b *testing.B) {
 	nodes := newNetwork(b).nodes("a", "b")
-	nodes[1].Handle("echo", echo)
+	nodes[1].Handle("echo", AnyPeer, echo)
 	for _, size := range []int{64, 4 << 10, 256 << 10} {
 		payload := make([]byte, size)
 		call := func() {

@@ -25,7 +25,7 @@ func TestCallConcurrently(t *testing.T) {
 	for i := range turn {
 		turn[i] = make(chan struct{})
 	}
-	b.Handle("reverse", func(ctx context.Context, p Peer, payload []byte) ([]byte, error) {
+	b.Handle("reverse", AnyPeer, func(ctx context.Context, p Peer, payload []byte) ([]byte, error) {
 		var i int
 		if _, err := fmt.Sscan(string(payload), &i); err != nil {
 			return nil, err
@@ -58,7 +58,7 @@ func TestCallConcurrently(t *testing.T) {
 func TestCallBothWays(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	for _, node := range nodes {
-		node.Handle("echo", echo)
+		node.Handle("echo", AnyPeer, echo)
 	}
 	ctx := timeoutContext(t)
 	var group sync.WaitGroup
@@ -83,18 +83,22 @@ func TestCallErrors(t *testing.T) {
 	cfg.Logger = log.logger()
 	b := n.start(cfg)
 	a := n.node("a")
-	b.Handle("coded", func(context.Context, Peer, []byte) ([]byte, error) {
+	b.Handle("coded", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) {
 		return nil, fmt.Errorf("outer: %w", coded{"no_quorum", "no leader"})
 	})
-	b.Handle("plain", func(context.Context, Peer, []byte) ([]byte, error) { return nil, errors.New("plain\nbad \x1b[2J") })
-	b.Handle("busy", func(context.Context, Peer, []byte) ([]byte, error) {
+	b.Handle("plain", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) {
+		return nil, errors.New("plain\nbad \x1b[2J")
+	})
+	b.Handle("busy", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) {
 		return nil, &RemoteError{Code: CodeBusy, Rejected: true}
 	})
-	b.Handle("long", func(context.Context, Peer, []byte) ([]byte, error) {
+	b.Handle("long", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) {
 		return nil, coded{strings.Repeat("c", 999), strings.Repeat("m", 99_999)}
 	})
-	b.Handle("panic", func(context.Context, Peer, []byte) ([]byte, error) { panic("secret of the node") })
-	b.Handle("big answer", func(context.Context, Peer, []byte) ([]byte, error) { return make([]byte, defaultMaxFrame+1), nil })
+	b.Handle("panic", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) { panic("secret of the node") })
+	b.Handle("big answer", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) {
+		return make([]byte, defaultMaxFrame+1), nil
+	})
 	for _, test := range []struct {
 		method string
 		want   RemoteError
@@ -129,13 +133,13 @@ func TestCallErrors(t *testing.T) {
 
 func TestHandleTwicePanics(t *testing.T) {
 	a := newNetwork(t).node("a")
-	a.Handle("m", echo)
+	a.Handle("m", AnyPeer, echo)
 	defer func() {
 		if recover() == nil {
 			t.Error("no panic")
 		}
 	}()
-	a.Handle("m", echo)
+	a.Handle("m", AnyPeer, echo)
 }
 
 func TestCallUnreachable(t *testing.T) {
@@ -181,7 +185,7 @@ func (w *blockingHandler) handle(ctx context.Context, _ Peer, _ []byte) ([]byte,
 func TestCancelReachesTheHandler(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	w := newBlockingHandler()
-	nodes[1].Handle("wait", w.handle)
+	nodes[1].Handle("wait", AnyPeer, w.handle)
 	ctx, cancel := context.WithCancel(context.Background())
 	result := make(chan error, 1)
 	go func() {
@@ -200,7 +204,7 @@ func TestCancelReachesTheHandler(t *testing.T) {
 	if err := <-w.ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("the handler ended with %v", err)
 	}
-	nodes[1].Handle("echo", echo)
+	nodes[1].Handle("echo", AnyPeer, echo)
 	if _, err := nodes[0].Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Errorf("the next call: %v", err)
 	}
@@ -217,7 +221,7 @@ func TestTraceReachesTheHandler(t *testing.T) {
 	before.noExtensions = true
 	a, b, c := n.node("a"), n.node("b"), n.start(before)
 	for _, node := range []*Transport{a, b, c} {
-		node.Handle("trace", func(ctx context.Context, _ Peer, payload []byte) ([]byte, error) {
+		node.Handle("trace", AnyPeer, func(ctx context.Context, _ Peer, payload []byte) ([]byte, error) {
 			return append(payload, trace.From(ctx).Trace.String()...), nil
 		})
 	}
@@ -242,7 +246,7 @@ func TestTraceReachesTheHandler(t *testing.T) {
 func TestDeadlineReachesTheHandler(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	w := newBlockingHandler()
-	nodes[1].Handle("wait", w.handle)
+	nodes[1].Handle("wait", AnyPeer, w.handle)
 	far := time.Now().Add(time.Hour)
 	ctx, cancel := context.WithDeadline(context.Background(), far)
 	defer cancel()
@@ -263,7 +267,7 @@ func TestDeadlineReachesTheHandler(t *testing.T) {
 func TestDeadlineEndsCallAndHandler(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	w := newBlockingHandler()
-	nodes[1].Handle("wait", w.handle)
+	nodes[1].Handle("wait", AnyPeer, w.handle)
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := nodes[0].Call(ctx, "b", "wait", nil); !errors.Is(err, context.DeadlineExceeded) {
@@ -295,8 +299,8 @@ func TestFrameLimits(t *testing.T) {
 	big.MaxFrame = maxFrameLimit
 	nodes := []*Transport{n.start(small), n.start(big)}
 	for _, node := range nodes {
-		node.Handle("echo", echo)
-		node.Handle("zeros", func(_ context.Context, _ Peer, b []byte) ([]byte, error) {
+		node.Handle("echo", AnyPeer, echo)
+		node.Handle("zeros", AnyPeer, func(_ context.Context, _ Peer, b []byte) ([]byte, error) {
 			return make([]byte, 1001), nil
 		})
 	}
@@ -338,7 +342,7 @@ func TestAnswerOverTheCallersLimit(t *testing.T) {
 	cfg := n.config("a")
 	cfg.MaxFrame = 1000
 	a, b := n.start(cfg), n.node("b")
-	b.Handle("zeros", func(context.Context, Peer, []byte) ([]byte, error) { return make([]byte, 2000), nil })
+	b.Handle("zeros", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) { return make([]byte, 2000), nil })
 	for range 2 {
 		_, err := a.Call(timeoutContext(t), "b", "zeros", nil)
 		var remote *RemoteError
@@ -355,8 +359,8 @@ func TestCallsInFlightAreBounded(t *testing.T) {
 	nodes := []*Transport{n.start(few), n.node("many")}
 	w := newBlockingHandler()
 	for _, node := range nodes {
-		node.Handle("wait", w.handle)
-		node.Handle("echo", echo)
+		node.Handle("wait", AnyPeer, w.handle)
+		node.Handle("echo", AnyPeer, echo)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var group sync.WaitGroup
@@ -394,8 +398,8 @@ func TestServedBytesAreBounded(t *testing.T) {
 	cfg.MaxFrame = 1000
 	a, b := n.node("a"), n.start(cfg)
 	w := newBlockingHandler()
-	b.Handle("wait", w.handle)
-	b.Handle("echo", echo)
+	b.Handle("wait", AnyPeer, w.handle)
+	b.Handle("echo", AnyPeer, echo)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var group sync.WaitGroup
@@ -426,7 +430,7 @@ func TestCloseEndsHandlersAndCalls(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	started := make(chan struct{})
 	var ended atomic.Bool
-	nodes[1].Handle("slow to end", func(ctx context.Context, _ Peer, _ []byte) ([]byte, error) {
+	nodes[1].Handle("slow to end", AnyPeer, func(ctx context.Context, _ Peer, _ []byte) ([]byte, error) {
 		close(started)
 		<-ctx.Done()
 		tick := time.NewTicker(10 * time.Millisecond)
@@ -460,7 +464,7 @@ func TestCloseEndsHandlersAndCalls(t *testing.T) {
 func TestMethodsKeepToTheirChannel(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	for method, want := range map[string]byte{"echo": frameRejection, "rejoin.echo": frameAnswer} {
-		nodes[1].Handle(method, echo)
+		nodes[1].Handle(method, AnyPeer, echo)
 		s, err := nodes[0].dial(timeoutContext(t), "b", "", ChannelRejoin)
 		if err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 func TestConnectedAtOutlastsAnAddress(t *testing.T) {
 	n := newNetwork(t)
 	a, b := n.node("a"), n.node("b")
-	b.Handle("echo", echo)
+	b.Handle("echo", AnyPeer, echo)
 	if at := a.ConnectedAt("b", "echo"); at != "" {
 		t.Errorf("connected at %s before any call", at)
 	}
@@ -23,7 +23,7 @@ func TestConnectedAtOutlastsAnAddress(t *testing.T) {
 func TestCallPeer(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	a, b := nodes[0], nodes[1]
-	b.Handle("echo", echo)
+	b.Handle("echo", AnyPeer, echo)
 	ctx := timeoutContext(t)
 	no := errors.New("not to you")
 	var seen Peer

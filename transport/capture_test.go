@@ -88,7 +88,7 @@ func TestWireShowsNothing(t *testing.T) {
 	}
 	a, gossipA := start("canary-a7f3e1")
 	b, _ := start("b", "canary-a7f3e1="+n.seed("canary-a7f3e1"))
-	b.Handle("echo", echo)
+	b.Handle("echo", AnyPeer, echo)
 	for range 3 {
 		if answer, err := a.Call(timeoutContext(t), "b", "echo", []byte(canary)); err != nil ||
 			string(answer) != canary {

@@ -263,7 +263,9 @@ func TestHelloIsExchanged(t *testing.T) {
 		return n.start(cfg)
 	}
 	a, b := start("a"), start("b")
-	b.Handle("echo", func(_ context.Context, p Peer, _ []byte) ([]byte, error) { return []byte(p.Name + " " + p.NodeID), nil })
+	b.Handle("echo", AnyPeer, func(_ context.Context, p Peer, _ []byte) ([]byte, error) {
+		return []byte(p.Name + " " + p.NodeID), nil
+	})
 	answer, err := a.Call(timeoutContext(t), "b", "echo", nil)
 	if err != nil || string(answer) != "a id-of-a" {
 		t.Fatalf("%q, %v", answer, err)
@@ -323,7 +325,7 @@ func TestRefusalReachesTheOtherSide(t *testing.T) {
 				return n.start(cfg)
 			}
 			a, b := start("a"), start("b")
-			b.Handle("echo", echo)
+			b.Handle("echo", AnyPeer, echo)
 			_, err := a.Call(timeoutContext(t), "b", "echo", nil)
 			var refused *RefusedError
 			if !errors.As(err, &refused) || refused.Remote != (refuser == "b") || refused.Code != "removed" || !NeverRan(err) {
@@ -350,7 +352,7 @@ func TestRecheckClosesWhatIsRefusedNow(t *testing.T) {
 		return nil
 	}
 	b := n.start(cfg)
-	b.Handle("echo", echo)
+	b.Handle("echo", AnyPeer, echo)
 	a := n.node("a")
 	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Fatal(err)
@@ -373,7 +375,7 @@ func TestRecheckClosesWhatIsRefusedNow(t *testing.T) {
 func TestRecheckClosesExpired(t *testing.T) {
 	n := newNetwork(t)
 	nodes := n.nodes("a", "b")
-	nodes[1].Handle("echo", echo)
+	nodes[1].Handle("echo", AnyPeer, echo)
 	if _, err := nodes[0].Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func TestRedialAfterRestart(t *testing.T) {
 		cfg := n.config("b")
 		cfg.Cert = cert
 		b := n.start(cfg)
-		b.Handle("echo", echo)
+		b.Handle("echo", AnyPeer, echo)
 		// Right after a restart the old connection may still look alive. At worst, a call on it ends with an unknown
 		// outcome. It never blocks the next call.
 		wait.Until(t, "an answer", func() bool {
@@ -59,7 +59,10 @@ func TestStaleConnectionIsRetried(t *testing.T) {
 		n := newNetwork(t)
 		var served atomic.Int32
 		b := n.node("b")
-		b.Handle("count", func(context.Context, Peer, []byte) ([]byte, error) { served.Add(1); return nil, nil })
+		b.Handle("count", AnyPeer, func(context.Context, Peer, []byte) ([]byte, error) {
+			served.Add(1)
+			return nil, nil
+		})
 		var armed atomic.Bool
 		var dials atomic.Int32
 		cfg := n.config("a")
@@ -102,7 +105,7 @@ func (c writeLimitedConn) Write(b []byte) (int, error) {
 func TestStaleConnectionIsRetriedOnce(t *testing.T) {
 	n := newNetwork(t)
 	b := n.node("b")
-	b.Handle("echo", echo)
+	b.Handle("echo", AnyPeer, echo)
 	var dials, writes atomic.Int32
 	var limit atomic.Int32
 	limit.Store(1000)
@@ -154,7 +157,7 @@ func TestGivenUpInTheQueue(t *testing.T) {
 	}
 	a, b := n.start(cfg), n.node("b")
 	var served sync.Map
-	b.Handle("note", func(_ context.Context, _ Peer, payload []byte) ([]byte, error) {
+	b.Handle("note", AnyPeer, func(_ context.Context, _ Peer, payload []byte) ([]byte, error) {
 		served.Store(string(payload), true)
 		return nil, nil
 	})
@@ -206,7 +209,7 @@ func TestSilentPeerIsFoundOut(t *testing.T) {
 	cfg.KeepAlive = 20 * time.Millisecond
 	a, b := n.start(cfg), n.node("b")
 	w := newBlockingHandler()
-	b.Handle("wait", w.handle)
+	b.Handle("wait", AnyPeer, w.handle)
 	result := make(chan error, 1)
 	go func() {
 		_, err := a.Call(context.Background(), "b", "wait", nil)
@@ -228,7 +231,7 @@ func TestQuietConnectionStays(t *testing.T) {
 	cfg.KeepAlive = 50 * time.Millisecond
 	a, b := n.start(cfg), n.node("b")
 	w := newBlockingHandler()
-	b.Handle("wait", w.handle)
+	b.Handle("wait", AnyPeer, w.handle)
 	result := make(chan error, 1)
 	go func() {
 		_, err := a.Call(timeoutContext(t), "b", "wait", nil)
@@ -261,7 +264,7 @@ func TestBadFramesEndTheConnection(t *testing.T) {
 			n := newNetwork(t)
 			nodes := n.nodes("a", "b")
 			w := newBlockingHandler()
-			nodes[1].Handle("wait", w.handle)
+			nodes[1].Handle("wait", AnyPeer, w.handle)
 			s, err := nodes[0].dial(timeoutContext(t), "b", "", ChannelRPC)
 			if err != nil {
 				t.Fatal(err)

@@ -52,8 +52,8 @@ func TestCutRaft(t *testing.T) {
 	n := newNetwork(t)
 	nodes := n.nodes("a", "b")
 	a, b := nodes[0], nodes[1]
-	b.Handle("echo", echo)
-	a.Handle("echo", echo)
+	b.Handle("echo", AnyPeer, echo)
+	a.Handle("echo", AnyPeer, echo)
 	ctx := timeoutContext(t)
 	accepted := make(chan net.Conn, 4)
 	for _, node := range nodes {

@@ -24,7 +24,7 @@ func TestProbeOpensANewStream(t *testing.T) {
 	refusing.Check = func(Peer) error { return errors.New("not a member") }
 	a, b, c := n.start(cfg), n.node("b"), n.start(refusing)
 
-	b.Handle("echo", echo)
+	b.Handle("echo", AnyPeer, echo)
 	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Fatal(err)
 	}

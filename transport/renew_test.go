@@ -18,7 +18,7 @@ func TestRenew(t *testing.T) {
 		cfg := n.config(name)
 		cfg.Check = func(p Peer) error { seen[name] <- p.KeyHash; return nil }
 		node := n.start(cfg)
-		node.Handle("echo", echo)
+		node.Handle("echo", AnyPeer, echo)
 		return node
 	}
 	a, b := start("a"), start("b")
@@ -98,7 +98,7 @@ func TestUnbelieved(t *testing.T) {
 	}
 	nodes := n.nodes("a", "b", "c")
 	for _, node := range nodes {
-		node.Handle("echo", echo)
+		node.Handle("echo", AnyPeer, echo)
 		node.Renew(node.creds.Load().cert, pool(n.ca, next))
 	}
 	a, b := nodes[0], nodes[1]

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime/debug"
+	"slices"
 	"sync"
 
 	"github.com/lockstep-kms/lockstep/internal/trace"
@@ -18,18 +20,38 @@ const maxRunningFrames = 32
 // RPCCode() string, the caller receives that code.
 type Handler = func(ctx context.Context, p Peer, payload []byte) ([]byte, error)
 
+// Callers returns an error unless the peer may call a method. The caller receives that error.
+type Callers = func(ctx context.Context, p Peer) error
+
+// AnyPeer permits every peer that may connect, although it may only have a certificate from the cluster's CA.
+func AnyPeer(context.Context, Peer) error { return nil }
+
 // Handle registers the handler of a method, whose name has 1 to 64 bytes. It panics if the method already has a
 // handler.
-func (t *Transport) Handle(method string, h Handler) {
-	if method == "" || len(method) > maxMethod || h == nil {
-		panic("transport: a handler needs a method name of 1 to 64 bytes")
+func (t *Transport) Handle(method string, permitted Callers, h Handler) {
+	if method == "" || len(method) > maxMethod || permitted == nil || h == nil {
+		panic("transport: a handler needs a method name of 1 to 64 bytes, and its permitted callers")
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.handlers[method] != nil {
 		panic("transport: two handlers for " + method)
 	}
-	t.handlers[method] = h
+	t.handlers[method] = func(ctx context.Context, p Peer, payload []byte) ([]byte, error) {
+		if err := permitted(ctx, p); err != nil {
+			clear(payload) // It may hold key shares.
+			return nil, err
+		}
+		return h(ctx, p, payload)
+	}
+}
+
+// Methods returns the names of the registered methods, sorted.
+func (t *Transport) Methods() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Sorted(maps.Keys(t.handlers))
 }
 
 func (t *Transport) handler(method string) Handler {

@@ -34,13 +34,11 @@ func (n *Node) OpenCollector(ended func(c ceremony.Collection, why string)) *col
 		},
 		Ended: ended,
 	})
-	rpc.Handle(n.Transport, methodCollecting, n.serveCollecting)
-	n.Transport.Handle(methodCollect, func(_ context.Context, p transport.Peer, payload []byte) ([]byte, error) {
-		if err := n.Cluster.Trusted(p); err != nil {
-			return nil, err
-		}
+	rpc.Handle(n.Transport, methodCollecting, n.Cluster.OnlyMembers, n.serveCollecting)
+	serve := func(_ context.Context, _ transport.Peer, payload []byte) ([]byte, error) {
 		return n.collector.Serve(payload)
-	})
+	}
+	n.Transport.Handle(methodCollect, n.Cluster.OnlyTrusted, serve)
 	return n.collector
 }
 

@@ -19,7 +19,6 @@ import (
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 const failoverTimeout = 14 * time.Second // less than the clients' timeout of 15 s
@@ -119,10 +118,7 @@ func checkLoggedShares(ctx context.Context, s *submission) (err error) {
 // not know the call counts as holding none.
 const methodCollecting = "site.collecting"
 
-func (n *Node) serveCollecting(_ context.Context, p transport.Peer, subject []byte) (int, error) {
-	if !n.Cluster.IsMember(p) {
-		return 0, nil
-	}
+func (n *Node) serveCollecting(_ context.Context, subject []byte) (int, error) {
 	return n.collector.Progress(ceremony.KindFailover, string(subject)), nil
 }
 

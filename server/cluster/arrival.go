@@ -35,8 +35,8 @@ type arrivalsRequest struct {
 }
 
 func (n *Node) registerArrivals() {
-	rpc.Handle(n.transport, methodArrivals, membersOnly(n, n.serveArrivals))
-	rpc.Handle(n.transport, methodStored, membersOnly(n, n.serveStored))
+	rpc.Handle(n.transport, methodArrivals, n.OnlyMembers, n.serveArrivals)
+	rpc.Handle(n.transport, methodStored, n.OnlyMembers, n.serveStored)
 }
 
 // serversBySite groups the members that have a site, except those that a failover left behind. It goes by the records,

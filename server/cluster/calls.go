@@ -108,31 +108,30 @@ func (n *Node) register() {
 	n.registerLevels()
 	n.registerArrivals()
 	n.registerSites()
-	rpc.Handle(n.transport, methodStatus, func(_ context.Context, _ transport.Peer, _ empty) (statusAnswer, error) {
+	rpc.Handle(n.transport, methodStatus, transport.AnyPeer, func(context.Context, empty) (statusAnswer, error) {
 		return n.status(), nil
 	})
 	for _, method := range []string{methodJoin, methodFollow} {
-		rpc.Handle(n.transport, method, func(ctx context.Context, p transport.Peer, q joinRequest) (empty, error) {
+		join := func(ctx context.Context, p transport.Peer, q joinRequest) (empty, error) {
 			return empty{}, n.join(ctx, membership.Node{
 				Schema: 1, Name: p.Name, NodeID: p.NodeID, KeyHash: p.KeyHash[:], Site: q.Site,
 				APIAddr: p.APIAddr, PeerAddr: p.PeerAddr, Version: p.Version, FeatureLevel: p.FeatureLevel, Replica: method == methodFollow,
 			})
-		})
+		}
+		rpc.HandlePeer(n.transport, method, transport.AnyPeer, join)
 	}
-	rpc.Handle(n.transport, methodPoll, func(ctx context.Context, p transport.Peer, q pollRequest) (pollAnswer, error) {
-		return n.servePoll(ctx, p, q)
-	})
-	rpc.Handle(n.transport, methodTerm, membersOnly(n, func(context.Context, empty) (termAnswer, error) {
+	rpc.HandlePeer(n.transport, methodPoll, n.onlyMembersAtLeader, n.servePoll)
+	rpc.Handle(n.transport, methodTerm, n.OnlyMembers, func(context.Context, empty) (termAnswer, error) {
 		return n.ownTerm()
-	}))
-	rpc.Handle(n.transport, methodPropose, membersOnly(n, n.proposer.Serve))
-	rpc.Handle(n.transport, methodOpened, membersOnly(n, n.awaitOpenedLocally))
-	rpc.Handle(n.transport, methodAwait, membersOnly(n, n.allMembers.serve))
-	rpc.Handle(n.transport, methodMembers, membersOnly(n, n.serveMembers))
-	rpc.Handle(n.transport, methodRemovalNotice, n.serveRemovalNotice)
-	rpc.Handle(n.transport, methodAdmin, membersOnly(n, n.serveAdmin))
-	rpc.Handle(n.transport, methodVote, membersOnly(n, n.serveVote))
-	rpc.Handle(n.transport, methodLead, membersOnly(n, n.serveLead))
+	})
+	rpc.Handle(n.transport, methodPropose, n.OnlyMembers, n.proposer.Serve)
+	rpc.Handle(n.transport, methodOpened, n.OnlyMembers, n.awaitOpenedLocally)
+	rpc.Handle(n.transport, methodAwait, n.OnlyMembers, n.allMembers.serve)
+	rpc.Handle(n.transport, methodMembers, n.OnlyMembers, n.serveMembers)
+	rpc.HandlePeer(n.transport, methodRemovalNotice, n.onlyKnownMembers, n.serveRemovalNotice)
+	rpc.Handle(n.transport, methodAdmin, n.OnlyMembers, n.serveAdmin)
+	rpc.Handle(n.transport, methodVote, n.OnlyMembers, n.serveVote)
+	rpc.Handle(n.transport, methodLead, n.OnlyMembers, n.serveLead)
 }
 
 func (n *Node) ownTerm() (termAnswer, error) {
@@ -140,18 +139,32 @@ func (n *Node) ownTerm() (termAnswer, error) {
 	return termAnswer{NodeID: n.nodeID, Term: term, Wall: n.clock.Wall().UnixMilli()}, err
 }
 
-// membersOnly wraps a handler so that it rejects peers that are not members. A node that merely has a certificate from
-// the cluster's CA may only ask for status and ask to join.
-func membersOnly[Q, A any](n *Node, h func(context.Context, Q) (A, error)) func(context.Context, transport.Peer, Q) (
-	A, error) {
-	return func(ctx context.Context, p transport.Peer, q Q) (A, error) {
-		if !n.IsMember(p) {
-			var none A
-			return none, rpc.Errorf(rpc.KindNoMember, "%v", n.errNotMember(p))
-		}
-		return h(ctx, q)
+// OnlyMembers is a transport.Callers.
+func (n *Node) OnlyMembers(_ context.Context, p transport.Peer) error {
+	if !n.IsMember(p) {
+		return rpc.Errorf(rpc.KindNoMember, "%v", n.errNotMember(p))
 	}
+	return nil
 }
+
+// onlyMembersAtLeader tells the caller why it is not a member, which only the leader knows for certain.
+func (n *Node) onlyMembersAtLeader(_ context.Context, p transport.Peer) error {
+	_, err := n.currentLeadership()
+	if err == nil && !n.IsMember(p) {
+		return n.errNotMember(p)
+	}
+	return err
+}
+
+func (n *Node) onlyKnownMembers(_ context.Context, p transport.Peer) error {
+	if !n.isKnownMember(p) {
+		return n.errNotMember(p)
+	}
+	return nil
+}
+
+// OnlyTrusted is Trusted as a transport.Callers.
+func (n *Node) OnlyTrusted(_ context.Context, p transport.Peer) error { return n.Trusted(p) }
 
 // errNotMember returns the error for a peer that is not a member, with the most precise reason that this node knows.
 func (n *Node) errNotMember(p transport.Peer) error {

@@ -61,9 +61,10 @@ func TestUndecodableAnswerIsUnknown(t *testing.T) {
 		c := newCluster(t, names(3)...)
 		c.start()
 		leader := c.settled()
-		leader.transport.Handle("test.garbage", func(context.Context, transport.Peer, []byte) ([]byte, error) {
-			return []byte{0xff}, nil
-		})
+		leader.transport.Handle("test.garbage", transport.AnyPeer,
+			func(context.Context, transport.Peer, []byte) ([]byte, error) {
+				return []byte{0xff}, nil
+			})
 		_, err := rpc.Call[[]propose.Result](context.Background(), c.follower().transport, leader.name, "test.garbage",
 			empty{})
 		if err == nil || rpc.KindOf(err) != "" || transport.NeverRan(err) || !rpc.Retryable(err) {

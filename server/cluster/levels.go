@@ -390,8 +390,8 @@ func (n *Node) checkMemberLevels(ctx context.Context, v *fsm.View, next uint32) 
 
 // registerLevels installs the RPC handlers for format levels.
 func (n *Node) registerLevels() {
-	rpc.Handle(n.transport, methodLevel, membersOnly(n, func(context.Context, empty) (levelAnswer, error) {
+	rpc.Handle(n.transport, methodLevel, n.OnlyMembers, func(context.Context, empty) (levelAnswer, error) {
 		return levelAnswer{NodeID: n.nodeID, Level: n.id.cfg.Level}, nil
-	}))
-	rpc.Handle(n.transport, methodLevels, membersOnly(n, n.serveLevels))
+	})
+	rpc.Handle(n.transport, methodLevels, n.OnlyMembers, n.serveLevels)
 }

@@ -143,9 +143,6 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 	if err != nil {
 		return pollAnswer{}, err
 	}
-	if !n.IsMember(p) {
-		return pollAnswer{}, n.errNotMember(p)
-	}
 	now := n.clock.Boot()
 	// Ignore the lease duration that a sealed node reports, because it cannot read the setting. It takes no lease until
 	// it is unsealed and has read the setting.

@@ -103,9 +103,6 @@ func (n *Node) Trusted(p transport.Peer) error {
 }
 
 func (n *Node) serveRemovalNotice(_ context.Context, p transport.Peer, q removalNotice) (openedAnswer, error) {
-	if !n.isKnownMember(p) {
-		return openedAnswer{}, n.errNotMember(p)
-	}
 	if q.NodeID == n.nodeID {
 		n.stopServing("node " + p.Name + " reported the removal")
 	}

@@ -57,13 +57,13 @@ type Site struct {
 }
 
 func (n *Node) registerSites() {
-	rpc.Handle(n.transport, methodSites, membersOnly(n, n.serveSites))
-	rpc.Handle(n.transport, methodSiteBound, membersOnly(n, n.serveSiteBound))
-	rpc.Handle(n.transport, methodSwitchover, membersOnly(n, n.serveSwitchover))
-	rpc.Handle(n.transport, methodAwaitPresent, membersOnly(n, n.presentMembers.serve))
-	rpc.Handle(n.transport, methodSurvey, n.serveSurvey)
-	rpc.Handle(n.transport, methodPledge, membersOnly(n, n.servePledge))
-	rpc.Handle(n.transport, methodFailover, membersOnly(n, n.serveFailover))
+	rpc.Handle(n.transport, methodSites, n.OnlyMembers, n.serveSites)
+	rpc.Handle(n.transport, methodSiteBound, n.OnlyMembers, n.serveSiteBound)
+	rpc.Handle(n.transport, methodSwitchover, n.OnlyMembers, n.serveSwitchover)
+	rpc.Handle(n.transport, methodAwaitPresent, n.OnlyMembers, n.presentMembers.serve)
+	rpc.HandlePeer(n.transport, methodSurvey, transport.AnyPeer, n.serveSurvey)
+	rpc.Handle(n.transport, methodPledge, n.OnlyMembers, n.servePledge)
+	rpc.Handle(n.transport, methodFailover, n.OnlyMembers, n.serveFailover)
 }
 
 // HasSites reports whether any present or former member has a site.

@@ -42,8 +42,8 @@ type application struct {
 // NewApplicant returns an Applicant and registers its handlers for calls from sponsors.
 func NewApplicant(node Node, net Network, key tpm.Key) *Applicant {
 	a := &Applicant{node: node, net: net, key: key, bootID: newID(), pending: map[id]*application{}}
-	net.Handle(methodProbe, a.serveProbe)
-	net.Handle(methodProve, a.serveProve)
+	net.Handle(methodProbe, transport.AnyPeer, a.serveProbe)
+	net.Handle(methodProve, transport.AnyPeer, a.serveProve) // The ticket identifies the sponsor.
 	return a
 }
 

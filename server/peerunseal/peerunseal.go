@@ -55,7 +55,7 @@ type Node interface {
 
 // Network is the subset of *transport.Transport that this package uses.
 type Network interface {
-	Handle(method string, h transport.Handler)
+	Handle(method string, permitted transport.Callers, h transport.Handler)
 	CallPeer(ctx context.Context, name, method string, payload []byte, accept func(transport.Peer) error) ([]byte, error)
 }
 

@@ -54,7 +54,15 @@ func (p *process) Keys() (*seal.Barrier, []seal.Wrapper) { return p.barrier, p.w
 func (p *process) Others(context.Context) []string       { return []string{"a", "down"} }
 func (p *process) Confirm(context.Context) error         { return p.w.confirm() }
 func (p *process) Uptime() time.Duration                 { return p.w.now }
-func (p *process) Handle(m string, h transport.Handler)  { p.handlers[m] = h }
+
+func (p *process) Handle(m string, permitted transport.Callers, h transport.Handler) {
+	p.handlers[m] = func(ctx context.Context, from transport.Peer, payload []byte) ([]byte, error) {
+		if err := permitted(ctx, from); err != nil {
+			return nil, err
+		}
+		return h(ctx, from, payload)
+	}
+}
 
 func (p *process) Trusted(peer transport.Peer) error {
 	if peer.Name == "b" && p.w.removed {

@@ -72,7 +72,7 @@ type sighting struct {
 func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
 	s := &Sponsor{node: node, net: net, configuredAddrs: configured, sightings: map[string]*sighting{},
 		refusalAuditedAt: map[string]time.Duration{}}
-	net.Handle(methodApply, s.serveApply)
+	net.Handle(methodApply, func(_ context.Context, p transport.Peer) error { return node.Trusted(p) }, s.serveApply)
 	return s
 }
 
@@ -136,9 +136,6 @@ func (s *Sponsor) recordSighting(barrier *seal.Barrier, now sighting) {
 
 // serveApply handles a member's request to be unsealed.
 func (s *Sponsor) serveApply(ctx context.Context, p transport.Peer, message []byte) ([]byte, error) {
-	if err := s.node.Trusted(p); err != nil {
-		return nil, err
-	}
 	answer, err := s.decide(ctx, p, message)
 	if err != nil && s.shouldAuditRefusal(p.Name) {
 		_ = s.node.Record(ctx, p, err) // The application is refused even if auditing fails.

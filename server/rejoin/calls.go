@@ -62,24 +62,15 @@ type outgoing struct {
 
 // Register makes the node answer the calls of a rejoin.
 func (n *Node) Register() {
-	handle(n, methodList, n.serveList)
-	handle(n, methodRead, n.serveRead)
-	handle(n, methodSetAside, n.serveSetAside)
+	rpc.HandlePeer(n.Transport, methodList, n.onlyRejoiners, n.serveList)
+	rpc.HandlePeer(n.Transport, methodRead, n.onlyRejoiners, n.serveRead)
+	rpc.HandlePeer(n.Transport, methodSetAside, n.onlyRejoiners, n.serveSetAside)
 }
 
 type handler[Q, A any] func(context.Context, transport.Peer, Q) (A, error)
 
-// handle registers a method behind the check of its caller, which the transport leaves to the calls of a rejoin.
-func handle[Q, A any](n *Node, method string, serve handler[Q, A]) {
-	rpc.Handle(n.Transport, method, func(ctx context.Context, p transport.Peer, q Q) (none A, _ error) {
-		if err := n.checkCaller(ctx, p); err != nil {
-			return none, err
-		}
-		return serve(ctx, p, q)
-	})
-}
-
-func (n *Node) checkCaller(ctx context.Context, p transport.Peer) error {
+// onlyRejoiners checks the caller, which the transport leaves to the calls of a rejoin.
+func (n *Node) onlyRejoiners(ctx context.Context, p transport.Peer) error {
 	left, _, err := n.Cluster.LeftBehindState(ctx)
 	switch now := n.FSM.View(); {
 	case err != nil:

@@ -137,7 +137,7 @@ func TestJoiningNodeAnswersOnlyKnownNodes(t *testing.T) {
 	n, _ := startNode(t, t.TempDir(), cluster.Peer{Name: "b1"})
 	var caller transport.Peer
 	caller.Name = "b1"
-	check(t, n.checkCaller(t.Context(), caller))
+	check(t, n.onlyRejoiners(t.Context(), caller))
 	caller.Name = "outsider"
-	wantRefusal(t, n.checkCaller(t.Context(), caller), "does not know node outsider")
+	wantRefusal(t, n.onlyRejoiners(t.Context(), caller), "does not know node outsider")
 }

@@ -112,7 +112,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := n.start(); err != nil {
 		return nil, err
 	}
-	rpc.Handle(cfg.Transport, methodReportProgress, n.serveProgressReport)
+	rpc.HandlePeer(cfg.Transport, methodReportProgress, transport.AnyPeer, n.serveProgressReport)
 	return n, nil
 }
 

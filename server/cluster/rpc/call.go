@@ -57,8 +57,15 @@ func Call[T any](ctx context.Context, t *transport.Transport, node, method strin
 }
 
 // Handle registers a handler of typed messages.
-func Handle[Q, A any](t *transport.Transport, method string, h func(context.Context, transport.Peer, Q) (A, error)) {
-	t.Handle(method, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
+func Handle[Q, A any](t *transport.Transport, method string, permitted transport.Callers,
+	h func(context.Context, Q) (A, error)) {
+	HandlePeer(t, method, permitted, func(ctx context.Context, _ transport.Peer, q Q) (A, error) { return h(ctx, q) })
+}
+
+// HandlePeer is like Handle, for a handler that needs to know its caller.
+func HandlePeer[Q, A any](t *transport.Transport, method string, permitted transport.Callers,
+	h func(context.Context, transport.Peer, Q) (A, error)) {
+	t.Handle(method, permitted, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		request, err := Decode[Q](payload)
 		if err != nil {
 			return nil, err
