@@ -75,7 +75,7 @@ func (c *conn) recoverPanic() {
 // open prepares the connection for its first request.
 func (c *conn) open() bool {
 	s := c.l.server
-	c.ctx = context.Background()
+	c.ctx = context.WithValue(context.Background(), http.LocalAddrContextKey, c.LocalAddr())
 	if s.ConnContext != nil {
 		c.ctx = s.ConnContext(c.ctx, c.Conn)
 	}

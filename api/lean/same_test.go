@@ -56,6 +56,7 @@ func play(text string, piece int, lean bool) (seen []string, plain int) {
 		methods = append(methods, q.Method)
 		seen = append(seen, fmt.Sprintf("%q %q %q %v", []string{q.Method, q.RequestURI, q.Proto, q.Host, q.RemoteAddr, q.URL.String(), q.URL.Path, q.URL.RawPath}, q.Header, body,
 			[]any{err != nil, q.ProtoMajor, q.ProtoMinor, q.ContentLength, q.TransferEncoding, q.Close, q.Trailer, q.TLS}))
+		seen = append(seen, fmt.Sprint(q.Context().Value(http.LocalAddrContextKey)))
 		query := q.URL.Query()
 		if v := query["echo"]; v != nil {
 			w.Header()["Echo"] = v

@@ -10,6 +10,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"net"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -280,17 +281,27 @@ func (d *Door) restore(w http.ResponseWriter, q *http.Request) {
 }
 
 // Caller describes the sender of a request. Loopback is false if a proxy forwarded the request or a web page triggered
-// it. The real sender may then be on another machine, even if the connection is local.
+// it. The real sender may then be on another machine, even if the connection is local. A service mesh's sidecar adds no
+// header and connects from loopback, but to the pod's own address, so the destination must be loopback too.
 func (d *Door) Caller(w http.ResponseWriter, q *http.Request) Caller {
 	who := Caller{Addr: d.door.Source(q), RequestID: door.RequestID(w), UserAgent: q.UserAgent(), Host: q.Host, TLS: q.TLS}
 	ip, err := netip.ParseAddr(door.Host(q))
-	who.Loopback = err == nil && ip.Unmap().IsLoopback()
+	who.Loopback = err == nil && ip.Unmap().IsLoopback() && arrivedAtLoopback(q)
 	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via", "Origin"} {
 		if q.Header[name] != nil {
 			who.Loopback = false
 		}
 	}
 	return who
+}
+
+func arrivedAtLoopback(q *http.Request) bool {
+	local, known := q.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	if !known {
+		return false
+	}
+	to, err := netip.ParseAddrPort(local.String())
+	return err == nil && to.Addr().Unmap().IsLoopback()
 }
 
 func (d *Door) unseal(w http.ResponseWriter, q *http.Request) {

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -134,7 +135,11 @@ func request(method, target, body string) *http.Request {
 	}
 	q := httptest.NewRequest(method, target, r)
 	q.RemoteAddr = "127.0.0.1:50000"
-	return q
+	return arrivingAt(q, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+}
+
+func arrivingAt(q *http.Request, local net.Addr) *http.Request {
+	return q.WithContext(context.WithValue(q.Context(), http.LocalAddrContextKey, local))
 }
 
 func do(f *fake, q *http.Request) *httptest.ResponseRecorder {
@@ -235,6 +240,22 @@ func TestWhoIsLocal(t *testing.T) {
 				t.Errorf("%+v", f.who)
 			}
 		})
+	}
+}
+
+// Istio's sidecar forwards every pod's connection from 127.0.0.6 to the pod's own address.
+func TestLocalCallerAlsoArrivesAtLoopback(t *testing.T) {
+	for _, tt := range []struct {
+		to    net.Addr
+		local bool
+	}{{&net.TCPAddr{IP: net.IPv6loopback}, true}, {&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, false}, {nil, false}} {
+		f := &fake{}
+		q := arrivingAt(request("POST", "/v1/sys/init", `{"shares":1,"threshold":1}`), tt.to)
+		q.RemoteAddr = "127.0.0.6:1"
+		do(f, q)
+		if f.who.Addr == "" || f.who.Loopback != tt.local {
+			t.Errorf("at %v: got %+v, want local = %t", tt.to, f.who, tt.local)
+		}
 	}
 }
 

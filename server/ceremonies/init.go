@@ -171,7 +171,8 @@ func (n *Node) CheckInitToken(who sys.Caller, r *sys.InitRequest) error {
 		return nil
 	}
 	if n.Config.InitToken == "" {
-		return kms.Errorf(kms.CodeAccessDenied, "This node has no init_token in its configuration, so it can be initialized from loopback only.")
+		return kms.Errorf(kms.CodeAccessDenied, "This node has no init_token in its configuration, "+
+			"so it can be initialized from loopback only, with an address such as 127.0.0.1.")
 	}
 	if !secret.Equal([]byte(r.InitToken), []byte(n.Config.InitToken)) {
 		return kms.Errorf(kms.CodeAccessDenied,
