@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -39,6 +41,11 @@ func (n *node) Health() sys.Health {
 }
 
 func (n *node) SealStatus() sys.SealStatus { return sys.SealStatus{} }
+
+func (n *node) UnsealRecipients() (*wire.UnsealRecipientsAnswer, error) {
+	return &wire.UnsealRecipientsAnswer{Node: "kms1", Recipients: []wire.UnsealRecipient{
+		{Name: "kms2", Addrs: []string{"kms2:8300", "<copy>:9"}}, {Name: "kms3"}}}, nil
+}
 
 func (n *node) Init(_ context.Context, who sys.Caller, _ *sys.InitRequest) (*sys.InitAnswer, error) {
 	n.caller = who
@@ -92,6 +99,7 @@ func (s *site) must(op *kms.Operation, request any) any {
 // send requests an address, or posts a form to it. headers alternates names and values.
 func (s *site) send(address, form string, headers ...string) *httptest.ResponseRecorder {
 	q := httptest.NewRequest("GET", address, strings.NewReader(form))
+	q = q.WithContext(context.WithValue(q.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv6loopback}))
 	if q.RemoteAddr = "127.0.0.1:1"; form != "" {
 		q.Method = "POST"
 	}
@@ -295,6 +303,26 @@ func TestFirstStartIsLocalAtLoopbackAddressesOnly(t *testing.T) {
 			t.Errorf("%+v", tt)
 		}
 	}
+}
+
+func TestRecipientsAreListedAboveEveryShareField(t *testing.T) {
+	s := newSite(t)
+	wantList := func(path string) {
+		t.Helper()
+		above, _, hasField := strings.Cut(s.send(path, "").Body.String(), `name="share"`)
+		for _, want := range []string{"kms1 relays", "kms2:8300 or &lt;copy&gt;:9", "an unknown address"} {
+			if !hasField || !strings.Contains(above, want) {
+				t.Errorf("%s lacks %q above a field for a share:\n%s", path, want, above)
+			}
+		}
+	}
+	s.system.sealed = true
+	wantList(unsealPath)
+
+	s.system.fresh = true
+	s.send(startPath, s.startForm())
+	s.system.fresh = false
+	wantList(provePath)
 }
 
 func TestAShareIsShownOnce(t *testing.T) {

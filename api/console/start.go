@@ -144,7 +144,7 @@ func showVerifyShares(v *visit) error {
 		v.redirectURL = homePath
 	}
 	v.Data["Ceremony"] = c
-	v.showUnsealEquivalent()
+	v.prepareShareField()
 	return nil
 }
 

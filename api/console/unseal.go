@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // callSystem runs f, which calls a system route of the node such as init or unseal. It applies the same concurrency
@@ -43,11 +44,17 @@ func showUnseal(v *visit) error {
 		v.redirectURL = provePath
 	}
 	v.Data["Seal"] = v.door.Node.SealStatus()
-	v.showUnsealEquivalent()
+	v.prepareShareField()
 	return nil
 }
 
-func (v *visit) showUnsealEquivalent() {
+// prepareShareField provides what the template "share" shows: the nodes that receive a share, or why they are unknown.
+func (v *visit) prepareShareField() {
+	if relay, err := v.door.Node.UnsealRecipients(); err != nil {
+		v.Data["RelayUnknown"] = kms.AsError(err).Message
+	} else {
+		v.Data["Relay"] = relay
+	}
 	v.showSystemEquivalent(wire.Unseal, "operator unseal --cluster", &wire.UnsealRequest{Share: "SHARE", Cluster: true})
 }
 
