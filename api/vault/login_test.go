@@ -93,6 +93,26 @@ func (c caller) child(body string) caller {
 func (c caller) lookup() reply { return c.get("auth/token/lookup-self") }
 func (c caller) revoke() reply { return c.send("PUT", "auth/token/revoke-self", "") }
 
+// The gate runs the handler of a stored token's login twice. The harness fails the test if a name is then duplicated.
+func TestStoredLoginNotesTransitiveTagsOnce(t *testing.T) {
+	l := newLogins(t)
+	issuer := l.issuer(l.caller)
+	provider := servicetest.IAMARN(servicetest.Operator, "oidc-provider/"+strings.TrimPrefix(issuer.URL(), "https://"))
+	l.do(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "app", AssumeRolePolicyDocument: kms.PolicyDocument(`{
+		"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"Federated":"` + provider + `"},
+		"Action":["sts:AssumeRoleWithWebIdentity","sts:TagSession"]}}`)})
+	l.do(kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "app", TokenTTL: new(600)})
+
+	token := issuer.Token(map[string]any{"aud": "vault", "sub": "job", "https://aws.amazon.com/tags": map[string]any{
+		"principal_tags": map[string]any{"Team": []string{"red"}}, "transitive_tag_keys": []string{"Team"}}})
+	l.withToken("").send("POST", "auth/jwt/login", fmt.Sprintf(`{"role":"app","jwt":%q}`, token)).is(200)
+
+	records := l.node.Records()
+	if got := fmt.Sprint(records[len(records)-1]); !strings.Contains(got, "transitiveTagKeys:[Team]") {
+		t.Errorf("got %s, want the transitive tag", got)
+	}
+}
+
 func TestARolesNameMeansTheAccountOfTheMount(t *testing.T) {
 	l := newLogins(t)
 	cluster, other := l.issuer(l.caller, l.tenant), l.issuer(l.tenant)

@@ -100,6 +100,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	for _, n := range c.Nodes {
 		n.configure()
 	}
+	tb.Cleanup(c.checkAuditNames)
 	tb.Cleanup(c.Stop)
 	if o.Stopped {
 		return c

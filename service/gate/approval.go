@@ -177,7 +177,7 @@ func (r *Request) UseApproval(ctx context.Context, effects ...string) error {
 		}
 		return &Change{Event: "approval.used", effects: effects}, nil
 	})
-	for _, p := range b.parameters {
+	for _, p := range b.parameters.pairs {
 		r.NotePair(p)
 	}
 	return err

@@ -94,7 +94,7 @@ func (r *Request) bind(op *kms.Operation) {
 	handler := s.Handlers[op]
 	r.Op = op
 	r.handler = cmp.Or(handler.alternates[reflect.TypeOf(r.Call.Request)], handler)
-	r.parameters = r.parameterBuf[:0]
+	r.parameters.pairs = r.parameterBuf[:0]
 	if region := cmp.Or(r.Call.Region, s.Regions[0]); slices.Contains(s.Regions, region) {
 		r.Scope.Region, r.malformed = region, r.Call.Malformed
 	} else {

@@ -42,7 +42,7 @@ func (r *Request) NeedsConfirming(err error) bool { return !r.confirmed && kms.I
 // the record but learns nothing about the other keys. A re-encryption's record also has its source key.
 type Part struct {
 	Resource   audit.Resource // zero if no key was found
-	Parameters []audit.Pair   // appended to the call's parameters
+	Parameters []audit.Pair   // added to the call's parameters
 	Err        error          // set if none of the part's items was served
 	Key        *catalog.Key   // the key that served the items
 	Served     int            // number of items served
@@ -83,7 +83,7 @@ func (r *Request) auditParts(call audit.Record) error {
 	for i, p := range r.parts {
 		rec := &records[i]
 		*rec = call
-		rec.Parameters = slices.Concat(call.Parameters, p.Parameters)
+		rec.Parameters = notes{call.Parameters}.with(p.Parameters)
 		found := slices.DeleteFunc([]audit.Resource{p.Source, p.Resource}, func(a audit.Resource) bool {
 			return a.ARN == ""
 		})

@@ -17,7 +17,7 @@ import (
 // recorded holds the data that a request collects for its audit record.
 type recorded struct {
 	parameterBuf  [6]audit.Pair     // initial storage for parameters, to avoid an allocation
-	parameters    []audit.Pair      // request parameters, added by Note and its variants
+	parameters    notes             // request parameters, added by Note and its variants
 	resources     [2]audit.Resource // the resources that the request resolved
 	resourceCount int               // number of entries of resources that are in use
 	parts         []Part            // set only for a batch call
@@ -57,8 +57,8 @@ func (r *Request) callRecord() audit.Record {
 		TraceID:   r.traceID.String(),
 		CutOff:    r.validUntil != 0 || r.IsCutOff(),
 	}
-	if len(r.parameters) > 0 {
-		rec.Parameters = r.parameters
+	if len(r.parameters.pairs) > 0 {
+		rec.Parameters = r.parameters.pairs
 	}
 	rec.TLS = audit.TLSOf(r.Call.Auth.TLS, r.Call.Auth.Host)
 	// A web identity is recorded only after its token has been verified.
@@ -238,7 +238,9 @@ func (r *Request) NoteMap(key string, object map[string]string) {
 
 // NoteList adds an array of strings to the audit record unless it is empty.
 func NoteList[T ~string](r *Request, key string, words []T) {
-	r.parameters = audit.AppendList(r.parameters, key, words)
+	if len(words) > 0 {
+		r.NotePair(audit.List(key, words))
+	}
 }
 
 // NoteEntries adds an array of objects to the audit record unless it is empty.
@@ -260,23 +262,39 @@ func (r *Request) NoteTrue(key string, chosen bool) {
 	}
 }
 
-// NotePair adds a parameter to the audit record, even if it is empty or false. It replaces one with the same key,
-// because strict readers of JSON refuse a name that occurs twice.
-func (r *Request) NotePair(p audit.Pair) {
-	for i := range r.parameters {
-		if r.parameters[i].Key == p.Key {
-			r.parameters[i] = p
+// NotePair adds a parameter to the audit record, even if it is empty or false.
+func (r *Request) NotePair(p audit.Pair) { r.parameters.set(p) }
+
+// notes holds the parameters of a record. Each name occurs once, because strict readers of JSON refuse a duplicate,
+// and the gate may run a handler more than once.
+type notes struct{ pairs []audit.Pair }
+
+func (n *notes) set(p audit.Pair) {
+	for i := range n.pairs {
+		if n.pairs[i].Key == p.Key {
+			n.pairs[i] = p
 			return
 		}
 	}
-	r.parameters = append(r.parameters, p)
+	n.pairs = append(n.pairs, p)
+}
+
+func (n *notes) remove(key string) {
+	n.pairs = slices.DeleteFunc(n.pairs, func(p audit.Pair) bool { return p.Key == key })
+}
+
+// with returns the parameters together with more.
+func (n notes) with(more []audit.Pair) []audit.Pair {
+	n.pairs = slices.Grow(slices.Clone(n.pairs), len(more))
+	for _, p := range more {
+		n.set(p)
+	}
+	return n.pairs
 }
 
 // ReplaceNote is like Note, but an empty value removes the parameter. The gate may run a handler more than once.
 func (r *Request) ReplaceNote(key, value string) {
-	if i := slices.IndexFunc(r.parameters, func(p audit.Pair) bool { return p.Key == key }); i >= 0 {
-		r.parameters = slices.Delete(r.parameters, i, i+1)
-	}
+	r.parameters.remove(key)
 	r.Note(key, value)
 }
 
