@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"maps"
 	"os"
 	"path/filepath"
@@ -147,10 +150,6 @@ func TestReleasedLevelsAreClosed(t *testing.T) {
 // TestEveryFeatureIsAskedFor checks that writers check the level for each feature. AllowWrites blocks new record kinds,
 // but code that writes anything else that is new must check for itself.
 func TestEveryFeatureIsAskedFor(t *testing.T) {
-	table, err := os.ReadFile("table.go")
-	if err != nil {
-		t.Fatal(err)
-	}
 	files, err := filepath.Glob("../../service/*/*.go")
 	if err != nil || len(files) < 50 {
 		t.Fatal(len(files), err)
@@ -168,12 +167,36 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 			writers = append(writers, source...)
 		}
 	}
-	for _, feature := range regexp.MustCompile(`(\w+) += &Feature\{.*(?:Fields|Values): `).FindAllSubmatch(table, -1) {
-		asks := regexp.MustCompile(`(\.Require(Level)?\(|Taken\(v, |defineSetting\(\S+ )level\.` + string(feature[1]))
+
+	for i, name := range namesInTable(t) {
+		if len(Table[i].Fields)+len(Table[i].Values) == 0 {
+			continue
+		}
+		asks := regexp.MustCompile(`(\.Require(Level)?\(|Taken\((v, )?|defineSetting\(\S+ )level\.` + name + `\b`)
 		if !asks.Match(writers) {
-			t.Errorf("nobody asks View.RequireLevel(level.%s) before writing it", feature[1])
+			t.Errorf("nobody asks View.RequireLevel(level.%s) before writing it", name)
 		}
 	}
+}
+
+// namesInTable returns the name of the variable for each element of Table.
+func namesInTable(t *testing.T) (names []string) {
+	file, err := parser.ParseFile(token.NewFileSet(), "table.go", nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for node := range ast.Preorder(file) {
+		if spec, ok := node.(*ast.ValueSpec); ok && spec.Names[0].Name == "Table" {
+			for _, element := range spec.Values[0].(*ast.CompositeLit).Elts {
+				names = append(names, element.(*ast.Ident).Name)
+			}
+		}
+	}
+	if len(names) != len(Table) {
+		t.Fatalf("got %d names, want %d", len(names), len(Table))
+	}
+	return names
 }
 
 // TestPageOfUpgrades checks that docs/deploy/upgrades.md says what each level adds. Each row names its features in an
