@@ -3,10 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
@@ -21,6 +24,7 @@ const (
 	eventUnsealed = "NodeUnsealed"
 	eventSealed   = "NodeSealed"
 	eventDropped  = "EventsDropped"
+	eventAdopted  = "FailoverAdopted"
 )
 
 const (
@@ -157,6 +161,27 @@ func (n *node) recordChange(e cluster.Event, transaction []byte, propose func() 
 		applied, err := propose()
 		return applied, kmserr.From(err)
 	})
+}
+
+// recordAdopted is a callback in cluster.Config. The node that proposed such a transaction may have withdrawn its
+// intent, because a later leader refused the transaction. A blocked audit log delays the record, but not the failover.
+func (n *node) recordAdopted(unconfirmed []fsm.Txn) {
+	var ids []string
+	for _, t := range unconfirmed {
+		if !audit.IsBookkeeping(t.Event) {
+			ids = append(ids, hex.EncodeToString(t.ID[:]))
+		}
+	}
+
+	const perRecord = 200 // A longer list would be shortened.
+	blocked := false
+	for some := range slices.Chunk(ids, perRecord) {
+		rec := n.newEventRecord(eventAdopted)
+		rec.Details = []audit.Pair{audit.List("transactions", some)}
+		if blocked = blocked || n.audit.Append(rec) != nil; blocked {
+			n.audit.Later(*rec)
+		}
+	}
 }
 
 func clusterEventDetails(e cluster.Event) []audit.Pair {

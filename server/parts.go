@@ -82,7 +82,7 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
 	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog,
 		RevocationBound: n.revocationBound, LongestRevocationBound: n.longestRevocationBound,
-		UnfitReason: n.auditProblem, RecordChange: n.recordChange,
+		UnfitReason: n.auditProblem, RecordChange: n.recordChange, RecordAdopted: n.recordAdopted,
 		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
 		RaftLogger: s.logs.Of("raft"), Events: n.onClusterEvent, Probe: hooks.Probe})
 	if err != nil {

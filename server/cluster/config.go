@@ -65,6 +65,9 @@ type Config struct {
 	// RecordChange audits a change, as audit.Log.Change does: it calls propose unless it returns an error. If it is
 	// nil, named events go to Events once their change is applied.
 	RecordChange func(e Event, transaction []byte, propose func() (applied bool, err error)) error
+	// RecordAdopted, if set, audits the transactions that a failover is about to apply, although this node does not
+	// know that they were committed.
+	RecordAdopted func([]fsm.Txn)
 	// ApplyHook is a test hook that is called with every entry before this node applies it. The hook may modify the
 	// entry.
 	ApplyHook func(*raft.Log)

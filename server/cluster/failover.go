@@ -307,7 +307,12 @@ func (n *Node) serveFailover(ctx context.Context, q epochRequest) (empty, error)
 	n.survivorIDs.Store(&ids)
 	n.failoverStepAt.Store(math.MaxInt64) // This step lasts as long as the log takes to apply.
 	defer n.noteFailoverStep()
-	err := n.raft.Continue(n.ctx, q.Term, q.Survivors, func(v *fsm.View) ([]byte, error) {
+	adopt := func(unconfirmed []fsm.Txn) {
+		if n.cfg.RecordAdopted != nil {
+			n.cfg.RecordAdopted(unconfirmed)
+		}
+	}
+	err := n.raft.Continue(n.ctx, q.Term, q.Survivors, adopt, func(v *fsm.View) ([]byte, error) {
 		if v.Epoch() >= q.Epoch {
 			return nil, errors.New("the failover cannot continue, because the Raft log ended with a restore")
 		}

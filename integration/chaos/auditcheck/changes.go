@@ -65,6 +65,7 @@ func (l Log) lostIntents() []intent {
 func (r *Run) CheckChanges(changes []Change) error {
 	// A retry proposes the same transaction in another call, so a transaction can have several events.
 	events, excused := map[string][]*chain.Record{}, map[string]bool{}
+	adopted := r.adopted()
 	for i, log := range r.Logs {
 		for _, in := range log.lostIntents() {
 			excused[in.Transaction] = true
@@ -82,11 +83,44 @@ func (r *Run) CheckChanges(changes []Change) error {
 		if c.Event == failover {
 			c.ID = failover
 		}
-		if err := r.checkChange(c, events[c.ID], excused[c.ID]); err != nil {
+		if err := r.checkChange(c, events[c.ID], excused[c.ID]); err != nil && adopted[c.ID] {
+			r.Count("change-adopted")
+		} else if err != nil {
 			return fmt.Errorf("%s was applied as transaction %s, but %w", c.Event, c.ID, err)
 		}
 	}
 	return nil
+}
+
+// adopted returns the transactions that a failover's record lists, and whose intent was withdrawn.
+func (r *Run) adopted() map[string]bool {
+	var lines []byte
+	for _, log := range r.Logs {
+		lines = append(lines, log.Excused()...)
+		for _, c := range log.Copies {
+			if c.isFile() {
+				lines = append(append(lines, c.Lines...), '\n')
+			}
+		}
+	}
+
+	all := map[string]bool{}
+	for _, record := range details[struct{ Transactions []string }](lines, "FailoverAdopted") {
+		for _, id := range record.Transactions {
+			all[id] = false
+		}
+	}
+	if len(all) == 0 {
+		return all
+	}
+
+	standing := intents(lines)
+	for _, in := range details[intent](lines, "AuditIntent") {
+		if _, listed := all[in.Transaction]; listed && !slices.Contains(standing, in) {
+			all[in.Transaction] = true
+		}
+	}
+	return all
 }
 
 func (r *Run) checkChange(c Change, events []*chain.Record, excused bool) error {

@@ -51,14 +51,24 @@ func (n *Node) Replay() (*fsm.View, error) { return n.replay(wholeLog) }
 //
 // Continue acts as a leader of a much later term would: it sends this node's Raft ordinary AppendEntries requests. The
 // other servers then get the entries by replication. The caller must have shut out every real leader.
-func (n *Node) Continue(ctx context.Context, term uint64, servers []raft.Server,
+//
+// Before they are applied, adopt receives the transactions that this node did not know to be committed, without their
+// guards and writes.
+func (n *Node) Continue(ctx context.Context, term uint64, servers []raft.Server, adopt func([]fsm.Txn),
 	first func(*fsm.View) ([]byte, error)) error {
 	// The random part keeps the entries of two failovers from the same log apart.
 	term = max(term, n.CurrentTerm()) + recoveryTermGap + randomMark()%recoveryTermGap
 	if err := n.appendLocally(ctx, term, 0); err != nil { // From here on, Raft rejects requests that were in flight.
 		return err
 	}
+
 	last := n.Position().LastIndex
+	unconfirmed, err := n.unconfirmed(last)
+	if err != nil {
+		return err
+	}
+	adopt(unconfirmed)
+
 	if err := n.appendLocally(ctx, term, last); err != nil {
 		return err
 	}
@@ -77,6 +87,26 @@ func (n *Node) Continue(ctx context.Context, term uint64, servers []raft.Server,
 	return n.appendLocally(ctx, term, last+2,
 		&raft.Log{Index: last + 1, Term: term, Type: raft.LogCommand, Data: command},
 		&raft.Log{Index: last + 2, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(next)})
+}
+
+// unconfirmed returns the ids and events of the transactions up to an index that this node has never applied.
+func (n *Node) unconfirmed(last uint64) (all []fsm.Txn, _ error) {
+	_, snapshot := n.logAndSnapshotEnds()
+	for index := max(snapshot.Index, n.progress.noteApplied(n.fsm.View().Index())) + 1; index <= last; index++ {
+		var entry raft.Log
+		err := n.entries.GetLog(index, &entry)
+		if errors.Is(err, raft.ErrLogNotFound) || (err == nil && entry.Type != raft.LogCommand) {
+			continue // A snapshot has replaced a missing entry, so it was committed.
+		} else if err != nil {
+			return nil, err
+		}
+
+		command, _ := fsm.DecodeCommand(entry.Data) // The state machine reports a command that it cannot read.
+		for _, t := range command.Txns {
+			all = append(all, fsm.Txn{ID: t.ID, Event: t.Event})
+		}
+	}
+	return all, nil
 }
 
 // appendLocally hands an AppendEntries request to this node's Raft, and waits until the committed entries are applied.
