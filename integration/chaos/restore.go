@@ -195,6 +195,9 @@ func restoreCarelessly(how mistake) action {
 				r.recordMisreport("a restore took the epoch from %d to %d, and was answered with %v", before, after,
 					calls)
 			}
+			if !restored && how == interrupted {
+				r.withLock(func(h *check.History) { h.InterruptedRestores = append(h.InterruptedRestores, r.now()) })
+			}
 			if err != nil || !restored {
 				return err
 			}

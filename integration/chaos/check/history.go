@@ -30,16 +30,18 @@ type History struct {
 	ObjectCalls  []ObjectCall      // in the order of their ends
 	FinalObjects map[string]string // the name of each KMIP object that clients see at the end, by id
 
-	Sites         map[string]string        // the site of each node
-	KeysCreated   map[string]time.Duration // when each key was acknowledged, except the keys that the run began with
-	Failovers     []Failover               // in order
-	Duties        []Duty
-	Probes        []Attempt // decryptions of a ciphertext whose key every node has
-	Outages       []Attempt // calls of users that a cluster with sites could not serve
-	AfterRejoins  []RevokedRight
-	Resources     []Resource
-	NoReminder    string // a change that was missing while the status did not say so, or ""
-	WrongTakeover string // a failover that took place although it had to be refused, or ""
+	Sites       map[string]string        // the site of each node
+	KeysCreated map[string]time.Duration // when each key was acknowledged, except the keys that the run began with
+	Failovers   []Failover               // in order
+	Duties      []Duty
+	Probes      []Attempt // decryptions of a ciphertext whose key every node has
+	Outages     []Attempt // calls of users that a cluster with sites could not serve
+	// InterruptedRestores lists when restores were interrupted without taking effect.
+	InterruptedRestores []time.Duration
+	AfterRejoins        []RevokedRight
+	Resources           []Resource
+	NoReminder          string // a change that was missing while the status did not say so, or ""
+	WrongTakeover       string // a failover that took place although it had to be refused, or ""
 
 	UpgradedAt   time.Duration // when the last member first ran the new release
 	LevelTakenAt time.Duration // when a node first reported the new format level; 0 if none did

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -131,11 +132,21 @@ type Attempt struct {
 	Error      string // "" if the node served
 }
 
+// RestoreBlock is how long an interrupted restore may block writes: a minute, and the leader's time to notice.
+const RestoreBlock = 70 * time.Second
+
+// awaitsRestore reports whether a write was refused because a restore had just been interrupted.
+func (h *History) awaitsRestore(a Attempt) bool {
+	isRecent := func(at time.Duration) bool { return at <= a.End && a.Begin < at+RestoreBlock }
+	isBlocked := strings.Contains(a.Error, "A backup is being restored")
+	return isBlocked && slices.ContainsFunc(h.InterruptedRestores, isRecent)
+}
+
 func (h *History) findNeglectedDuty() string {
 	for _, d := range h.Duties {
 		attempts, serves := h.Probes, d.Kind == WithinBound
 		if d.Kind == Switching {
-			attempts, serves = h.Outages, true
+			attempts, serves = slices.DeleteFunc(slices.Clone(h.Outages), h.awaitsRestore), true
 		}
 		for _, a := range attempts {
 			if a.Node == d.Node && d.From <= a.Begin && a.End <= d.To && (a.Error == "") != serves {

@@ -83,3 +83,21 @@ func TestDuties(t *testing.T) {
 		judge(t, string(kind), h, Serves)
 	}
 }
+
+func TestInterruptedRestoreExcusesOnlyItsBlock(t *testing.T) {
+	const blocked = "A backup is being restored"
+	for name, tt := range map[string]struct {
+		outage  Attempt
+		excused bool
+	}{
+		"its block":     {Attempt{Begin: 2, End: 3, Error: blocked}, true},
+		"another error": {Attempt{Begin: 2, End: 3, Error: "no lease"}, false},
+		"too late":      {Attempt{Begin: 1 + RestoreBlock, End: 2 + RestoreBlock, Error: blocked}, false},
+	} {
+		h := History{Duties: []Duty{{Kind: Switching, To: Never}}, Outages: []Attempt{tt.outage},
+			InterruptedRestores: []time.Duration{1}}
+		if got := h.findNeglectedDuty(); (got == "") != tt.excused {
+			t.Errorf("%s: got %q, want excused = %t", name, got, tt.excused)
+		}
+	}
+}
