@@ -12,11 +12,13 @@ import (
 	"crypto/x509"
 	"os"
 
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/filecmd"
 )
 
 func main() {
+	memory.FollowCgroup(context.Background()) // Commands that read a data directory need it as much as a node.
 	if !hasSystemRoots(systemBundles) {
 		x509.SetFallbackRoots(fallbackRoots())
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/config"
-	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/settings"
 )
 
@@ -85,7 +84,6 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		// Register before the node starts, so that an early SIGHUP does not kill it.
 		signal.Notify(hangups, syscall.SIGHUP)
 		defer signal.Stop(hangups)
-		memory.FollowCgroup(ctx)
 		// The ballast counts against the memory limit, so a small limit gets a small ballast.
 		ballast := make([]byte, min(ballastSize(), debug.SetMemoryLimit(-1)/16))
 		defer runtime.KeepAlive(ballast)
