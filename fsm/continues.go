@@ -12,7 +12,7 @@ type Outline struct{ view *View }
 
 // ReadOutline reads and verifies a snapshot. The records that it has in common with the view take no further memory.
 func ReadOutline(r io.Reader, shared *View) (Outline, error) {
-	rs := &restorer{state: newState(0), skipMemos: true, abridge: true, shared: &shared.t}
+	rs := &restorer{state: newState(0), skipMemos: true, abridge: true, Loading: Loading{Shared: []*View{shared}}}
 	if err := rs.read(r); err != nil {
 		return Outline{}, err
 	}

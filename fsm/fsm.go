@@ -202,13 +202,13 @@ func (f *FSM) Restore(r io.ReadCloser) error { return f.RestoreBeside(r, f.View(
 // RestoreBeside is like Restore. The records that the snapshot has in common with the view take no further memory.
 func (f *FSM) RestoreBeside(r io.ReadCloser, shared *View) error {
 	defer r.Close()
-	return f.restore(r, &restorer{shared: &shared.t})
+	return f.Load(r, Loading{Shared: []*View{shared}})
 }
 
 // RestoreStaged is like RestoreBeside. If the snapshot is staged in the view, the parts and the new records also share
 // their memory.
 func (f *FSM) RestoreStaged(r io.Reader, in *View, stage StageID) error {
-	return f.restore(r, &restorer{shared: &in.t, upload: in.t.shareParts(stage)})
+	return f.restore(r, &restorer{Loading: Loading{Shared: []*View{in}}, upload: in.t.shareParts(stage)})
 }
 
 func (f *FSM) restore(r io.Reader, rs *restorer) error {

@@ -311,7 +311,8 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	}
 	hash := sha256.New()
 	n := newState(s.maxMemos)
-	rs := &restorer{state: n, skipMemos: true, shared: &s.tables, upload: s.shareParts(w.Stage)}
+	rs := &restorer{state: n, skipMemos: true, upload: s.shareParts(w.Stage)}
+	rs.Shared = []*View{{t: s.tables}}
 	err = rs.read(io.TeeReader(s.openStaged(w.Stage, w.Parts), hash))
 	switch {
 	case err != nil:

@@ -141,11 +141,14 @@ func (s *sectionWriter) flush(kind byte) {
 // the state, and verifies those parts all the same.
 type restorer struct {
 	*state
+	Loading
+	load   Load // counted only for Fits
+	noRoom bool // Fits has refused
+
 	// visit, if set, receives the records. The state then gets neither records nor scopes.
 	visit     func(Ref, Record) error
 	skipMemos bool        // leave the remembered transactions out of the state
 	abridge   bool        // build an Outline
-	shared    *tables     // if set, equal records are taken from this state
 	upload    *partSharer // set if the snapshot is read from staged parts
 
 	skippedSum   sum                // sum of the hashes of the elements that were left out
@@ -214,13 +217,21 @@ func (rs *restorer) read(r io.Reader) error {
 		}
 		spare = s
 	}
-	if n, err := io.ReadFull(r, make([]byte, 1)); n != 0 || err != io.EOF {
+	if !rs.Followed && !isAtEnd(r) {
 		return fmt.Errorf("%w: the data does not end after the last section", ErrSnapshot)
 	}
 	if err := rs.finish(); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
+	if rs.noRoom {
+		return ErrNoRoom
+	}
 	return nil
+}
+
+func isAtEnd(r io.Reader) bool {
+	_, err := io.ReadFull(r, make([]byte, 1))
+	return err == io.EOF
 }
 
 // addSection adds a decoded section to the state.
@@ -294,27 +305,8 @@ func (rs *restorer) addRecord(r *decodedRecord) error {
 		rs.skippedSum.add(r.hash)
 		return rs.visit(r.Ref, r.Record)
 	}
-	if e := rs.findShared(r); e != nil {
-		r.entry = e
-	} else if rs.abridge {
-		r.entry = r.entry.abridged(r.Kind)
-	}
-	rs.records[r.Kind].Load(r.ID, r.entry)
-	rs.addDerivedHashed(r.Kind, r.ID, r.entry, r.hash)
+	rs.keep(r)
 	return nil
-}
-
-// findShared returns the entry of the shared state that equals r, or nil.
-func (rs *restorer) findShared(r *decodedRecord) *entry {
-	if rs.shared == nil {
-		return nil
-	}
-
-	e, ok := rs.shared.records[r.Kind].Get(r.ID)
-	if !ok || e.revision != r.Revision || e.stamp != r.Stamp || !e.sameContent(r.entry) {
-		return nil
-	}
-	return e
 }
 
 func (rs *restorer) readScope(r *reader) error {

@@ -37,6 +37,8 @@ type tables struct {
 	stagedBytes int64
 	// size of the ids and data of all records, without those bodies
 	recordBytes int64
+	// see Size.Decrypted
+	decryptedBytes int64
 
 	// checkpoint is the last checkpoint that this node has computed since it started. It is not part of the replicated
 	// state.
@@ -365,6 +367,7 @@ func (s *state) addDerived(kind Kind, id ID, e *entry) {
 func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 	s.sum.add(hash)
 	s.recordBytes += int64(len(id) + len(e.data))
+	s.decryptedBytes += e.decryptedBytes(kind)
 	if e.deleted() {
 		s.tombstones.Set(tombstone{e.stamp, kind, id}, struct{}{})
 	}
@@ -385,6 +388,7 @@ func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 func (s *state) removeDerived(kind Kind, id ID, e *entry) {
 	s.sum.sub(s.hashRecord(kind, id, e))
 	s.recordBytes -= int64(len(id) + len(e.data))
+	s.decryptedBytes -= e.decryptedBytes(kind)
 	if e.deleted() {
 		s.tombstones.Delete(tombstone{e.stamp, kind, id})
 	}

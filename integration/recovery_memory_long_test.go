@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -81,6 +82,7 @@ func (w *limitedCluster) wantEverySecret() {
 // survive runs a step, logs the peak memory of each node, and fails if one was killed.
 func (w *limitedCluster) survive(what string, step func()) {
 	w.t.Helper()
+	running := slices.DeleteFunc(slices.Clone(w.c.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
 	stop := make(chan struct{})
 	peaks := make([]int, len(w.groups))
 	go func() {
@@ -99,7 +101,7 @@ func (w *limitedCluster) survive(what string, step func()) {
 	defer func() {
 		stop <- struct{}{}
 		w.t.Logf("%s: peaks of %v MiB", what, peaks)
-		for _, n := range w.c.Nodes {
+		for _, n := range running {
 			if !n.Running() {
 				w.t.Fatalf("%s: %s ended with %v, want it to keep running", what, n.Name, n.Err())
 			}
@@ -110,7 +112,13 @@ func (w *limitedCluster) survive(what string, step func()) {
 
 func (w *limitedCluster) succeed(arguments string) {
 	w.t.Helper()
-	w.survive(arguments, func() { w.mustRun("lockstep operator snapshot "+arguments+" "+w.backup, w.c.Shares) })
+	w.operate(arguments, "snapshot "+arguments+" "+w.backup)
+}
+
+// operate runs an operator's command with the key shares. It must succeed, and kill no node.
+func (w *limitedCluster) operate(what, arguments string) {
+	w.t.Helper()
+	w.survive(what, func() { w.mustRun("lockstep operator "+arguments, w.c.Shares) })
 }
 
 // refuse returns the memory limit that the refusal names.

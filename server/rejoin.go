@@ -36,6 +36,7 @@ func (s *Server) openRejoins() {
 		Restart: func() { s.stop(ErrRestart) },
 	}
 	n.rejoins.Register()
+	s.closeOnShutdown("transfers of former states", n.rejoins.Close)
 	s.runInBackground("former states", func(ctx context.Context) {
 		for tick.Wait(ctx, 10*time.Minute) {
 			upToDate, leads := n.mayBackUp()

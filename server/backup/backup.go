@@ -238,6 +238,9 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		return nil, 0, err
 	}
 	defer from.close()
+	if err := k.checkMemoryToUnseal(ctx, q.Stage, from); err != nil {
+		return nil, 0, err
+	}
 	if !initialized {
 		from.notes = append(from.notes, k.Backups.noteLater(ctx, from.manifest)...)
 	}

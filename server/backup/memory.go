@@ -49,6 +49,7 @@ type demand struct {
 	fsm.Size
 	added   int64 // the bytes that a merge stores while the nodes still hold the backup
 	drill   bool
+	unseal  bool // The question is whether a node can be unsealed with the state, once it has replaced its own.
 	first   bool // Nothing is uploaded yet.
 	partial bool // The size is only that of the parts so far.
 }
@@ -68,6 +69,23 @@ func (k *Keeper) checkMemoryToOpen(ctx context.Context, q *ceremony.RestoreSnaps
 
 	size := fsm.Size{Bytes: int64(min(m.Size, maxClaimed)), Records: int64(min(m.Records, maxClaimed))}
 	return k.checkMemory(ctx, q.Stage, demand{Size: size, added: added})
+}
+
+// checkMemoryToUnseal checks a backup whose records were read. A manifest does not say how much of it is policies.
+func (k *Keeper) checkMemoryToUnseal(ctx context.Context, stage string, s *stagedBackup) error {
+	size := fsm.Size{Bytes: int64(s.manifest.Size), Records: int64(s.manifest.Records), Decrypted: s.decrypted}
+	return k.checkMemory(ctx, stage, demand{Size: size, unseal: true})
+}
+
+// checkMemoryToDecrypt checks that this node, which alone compares a backup, can hold its policies decrypted.
+func (k *Keeper) checkMemoryToDecrypt(ctx context.Context, stage string, decrypted int64) error {
+	room := memory.Allowance{Catalogs: 1}
+	if room.Fits(fsm.Load{Own: fsm.Size{Decrypted: decrypted}}) {
+		return nil
+	}
+
+	k.dropStage(ctx, stage)
+	return demand{}.refusal([]string{k.Name}, room.Limit())
 }
 
 // checkMemory returns an error, and drops the upload, if a member lacks the memory for it.
@@ -131,8 +149,11 @@ func (d demand) shortage(members map[string]memory.Budget) (short []string, enou
 
 func (d demand) limitFor(b memory.Budget) int64 {
 	b.Used += d.added
-	if d.drill {
+	switch {
+	case d.drill:
 		return b.LimitToDrill(d.Size)
+	case d.unseal:
+		return b.LimitToUnseal(d.Size)
 	}
 	return b.LimitToRestore(d.Size)
 }

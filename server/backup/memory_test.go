@@ -104,6 +104,20 @@ func TestRestoreChecksTheMemoryForAnUnannouncedBackup(t *testing.T) {
 	w.wantShortOfMemory(err, "64")
 }
 
+func TestRestoreNeedsMemoryToUnsealThePolicies(t *testing.T) {
+	w := newWorld(t)
+	policy := kms.PolicyDocument(fmt.Sprintf(`{"Statement":{"Sid":"%030000d","Effect":"Allow",`+
+		`"Principal":{"AWS":"*"},"Action":"kms:*","Resource":"*"}}`, 0))
+	for range 160 {
+		w.do(kms.OpCreateKey, &kms.CreateKeyRequest{Policy: policy})
+	}
+	q := w.stageForRestore(w.save())
+	w.limitFollower(memory.Budget{Soft: 24 * mib, Hard: 24 * mib, Empty: true}) // enough while it is sealed
+
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), q, nil)
+	w.wantShortOfMemory(err, "128")
+}
+
 func TestUploadWaitsWhileThePreviousOneIsFreed(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.stage(1))

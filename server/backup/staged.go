@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"time"
 
@@ -24,6 +23,7 @@ type stagedBackup struct {
 	id         fsm.StageID
 	parts      uint32
 	manifest   *archive.Manifest
+	decrypted  int64            // see fsm.Size
 	unreadable int              // number of records that cannot be decrypted
 	catalog    *catalog.Catalog // nil if the backup was only checked, and after close
 	notes      []string         // see ceremony.RestoreSnapshotAnswer.Notes
@@ -77,16 +77,21 @@ func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.Rest
 	if err := k.checkMemoryToOpen(ctx, q, 0); err != nil {
 		return nil, err
 	}
-	return k.open(ctx, s, now.OpenStaged(s.id, s.parts), q, unsigned)
-}
 
-// open loads and decrypts a backup's state into s, which it returns.
-func (k *Keeper) open(ctx context.Context, s *stagedBackup, snapshot io.Reader, q *ceremony.RestoreSnapshotRequest,
-	unsigned bool) (*stagedBackup, error) {
-	state, manifest, err := archive.LoadBeside(snapshot, q.Proof, k.FSM.View(), s.id)
+	state, manifest, err := archive.LoadBeside(now.OpenStaged(s.id, s.parts), q.Proof, k.FSM.View(), s.id)
 	if err != nil {
 		return nil, notWholeError(err)
 	}
+	s.decrypted = state.View().Size().Decrypted
+	if err := k.checkMemoryToDecrypt(ctx, q.Stage, s.decrypted); err != nil {
+		return nil, err
+	}
+	return k.open(ctx, s, state, manifest, q, unsigned)
+}
+
+// open decrypts a backup's state into s, which it returns.
+func (k *Keeper) open(ctx context.Context, s *stagedBackup, state *fsm.FSM, manifest *archive.Manifest,
+	q *ceremony.RestoreSnapshotRequest, unsigned bool) (*stagedBackup, error) {
 	if err := k.checkSameCluster(manifest); err != nil {
 		return nil, err
 	}
@@ -154,6 +159,7 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 		damage = s.manifest.Scan(now.OpenStaged(s.id, s.parts), func(ref fsm.Ref, r fsm.Record) error {
 			s.noteMachines(now, ref, r)
 			epochs.Add(ref, r)
+			s.decrypted += fsm.DecryptedBytes(ref.Kind, len(r.Body))
 			if ref.Kind == fsm.KindApprovers && !r.Deleted {
 				s.approvers = slices.Clone(r.Body)
 			}
@@ -266,14 +272,13 @@ func (k *Keeper) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotReques
 	return k.FSM.View().Index(), err
 }
 
-// ReadUnsigned is like ReadStaged, for the backup of a data directory that this node has in full.
-func (k *Keeper) ReadUnsigned(ctx context.Context, f *archive.File, shares []kms.SensitiveString,
+// ReadUnsigned is like ReadStaged, for the state of a data directory that this node has loaded.
+func (k *Keeper) ReadUnsigned(ctx context.Context, state *fsm.FSM, m *archive.Manifest, shares []kms.SensitiveString,
 	read func(*catalog.View) error) error {
 	if err := checkRestoreAllowed(k.FSM.View()); err != nil {
 		return err
 	}
-	q := &ceremony.RestoreSnapshotRequest{Proof: f.Proof, KeyShares: shares}
-	from, err := k.open(ctx, &stagedBackup{}, f.Snapshot(), q, true)
+	from, err := k.open(ctx, &stagedBackup{}, state, m, &ceremony.RestoreSnapshotRequest{KeyShares: shares}, true)
 	if err != nil {
 		return err
 	}

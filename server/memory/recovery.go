@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// This file estimates the memory of restores, merges and drills. server/DESIGN.md has the reasons.
+// This file estimates the memory of restores, merges, drills and rejoins. server/DESIGN.md has the reasons.
 
 const (
 	// SmallBackup is the size up to which a backup takes no more memory than other requests, and is never refused.
@@ -19,6 +19,8 @@ const (
 
 	perRecord   = 250               // the bytes that a record takes in the trees of a state and its catalog
 	perCompared = 150               // and the further bytes while a node compares it with its own state
+	perEntry    = 100               // the part of perRecord that a sealed state takes
+	leastUse    = 16 << 20          // a node without data, after a garbage collection
 	logCache    = 16 << 20          // An upload fills the cache with large entries.
 	idleUse     = 36<<20 + logCache // a node without data
 	limitStep   = 64 << 20          // recommended limits are multiples of this
@@ -74,7 +76,7 @@ func readLimits() Budget {
 }
 
 // CostOf returns the most memory that stored records take.
-func CostOf(s fsm.Size) int64 { return rounded(s.Bytes) + s.Records*perRecord }
+func CostOf(s fsm.Size) int64 { return rounded(s.Bytes+s.Decrypted) + s.Records*perRecord }
 
 // rounded returns the most memory that bodies take. The allocator rounds each up by as much as a quarter.
 func rounded(bytes int64) int64 { return bytes + bytes/4 }
@@ -84,7 +86,7 @@ func (b Budget) overhead(backup fsm.Size) int64 {
 	if b.Empty {
 		return backup.Records * perRecord
 	}
-	return backup.Records * (perRecord + perCompared)
+	return backup.Records*(perRecord+perCompared) + backup.Decrypted
 }
 
 // LimitToRestore returns the memory limit that the node needs to restore or merge a backup, or 0 if it has enough.
@@ -100,6 +102,52 @@ func (b Budget) LimitToRestore(backup fsm.Size) int64 {
 // LimitToDrill is like LimitToRestore, but leaves the node its usual room for garbage, which also covers the rounding.
 func (b Budget) LimitToDrill(backup fsm.Size) int64 {
 	return limitFor((b.Used+backup.Bytes+b.overhead(backup))/usablePercent*100, b.Soft)
+}
+
+// LimitToUnseal returns the memory limit that the node needs to be unsealed with a state, or 0 if it may have enough.
+// It counts the whole limit and no room for garbage, so that only a node that would be killed is refused.
+func (b Budget) LimitToUnseal(state fsm.Size) int64 {
+	least := leastUse + rounded(state.Bytes) + state.Decrypted + state.Records*perRecord + min(state.Bytes/2, logCache)
+	if state.Decrypted <= SmallBackup || least <= b.Hard/runtimePercent*100 {
+		return 0
+	}
+	return limitFor(idleUse+CostOf(state), 0)
+}
+
+// Allowance watches the memory that a node has for loading another state beside its own.
+type Allowance struct {
+	// Catalogs is how many states like this one will be decrypted at once. If it is not 0, the state is also merged.
+	Catalogs int64
+
+	budget *Budget // measured once the state is no longer small
+	needed int64
+}
+
+// Fits is for fsm.Loading.
+func (a *Allowance) Fits(l fsm.Load) bool {
+	needed := rounded(l.Own.Bytes) + l.Own.Records*perEntry
+	if a.Catalogs > 0 {
+		needed += a.Catalogs*(l.Own.Decrypted+l.Own.Records*perCompared) + CostOf(l.Lacked)
+	}
+	a.needed = max(a.needed, needed)
+	if a.needed <= SmallBackup {
+		return true
+	}
+
+	if a.budget == nil {
+		runtime.GC()
+		a.budget = new(readLimits())
+		a.budget.Used = readUsage().Used
+	}
+	return a.Limit() == 0
+}
+
+// Limit returns the memory limit that the node needs for the whole state, or 0 if it has enough.
+func (a *Allowance) Limit() int64 {
+	if a.budget == nil {
+		return 0
+	}
+	return limitFor(a.budget.Used+a.needed, a.budget.Hard)
 }
 
 func limitFor(needed, available int64) int64 {

@@ -41,13 +41,25 @@ func (k State) AtOtherSites(name string) []string {
 func (k State) FailedOver() bool { return k.view.FailedOver() }
 
 // ReadState reads the state of a stopped node. It changes nothing, and refuses a damaged directory.
-func ReadState(dir string) (State, error) {
-	var failed error
+func ReadState(dir string) (State, error) { return ReadStateBeside(dir, fsm.Loading{}) }
+
+// ReadOther is like ReadState, and shares the memory of the records that k has too.
+func (k State) ReadOther(dir string) (State, error) {
+	return ReadStateBeside(dir, fsm.Loading{Shared: []*fsm.View{k.view}})
+}
+
+// ReadStateBeside is like ReadState, in a process that holds other states. It may return fsm.ErrNoRoom.
+func ReadStateBeside(dir string, how fsm.Loading) (State, error) {
+	var failed, noRoom error
 	options := fsm.Options{Fatal: func(err error) { failed = err }}
 	state := fsm.New(options)
 	report, err := storage.Fsck(dir, storage.FsckOptions{Snapshot: func(r io.Reader) error {
 		next := fsm.New(options)
-		if err := next.RestoreBeside(io.NopCloser(r), state.View()); err != nil {
+		shared := append(slices.Clip(how.Shared), state.View())
+		if err := next.Load(r, fsm.Loading{Shared: shared, Fits: how.Fits}); errors.Is(err, fsm.ErrNoRoom) {
+			noRoom = err // That is no damage.
+			return nil
+		} else if err != nil {
 			return err
 		}
 		if next.View().Index() >= state.View().Index() {
@@ -55,6 +67,9 @@ func ReadState(dir string) (State, error) {
 		}
 		return nil
 	}})
+	if noRoom != nil {
+		return State{}, noRoom
+	}
 	if slices.ContainsFunc(report.Snapshots, func(s storage.SnapshotReport) bool { return s.Term > report.LastTerm }) {
 		report.Last = 0 // The log entries after that snapshot were never committed.
 	}
@@ -136,12 +151,16 @@ type Recovery = consensus.Recovery
 func EpochTime(epoch uint64) time.Time { return time.Unix(fsm.EpochTime(epoch), 0).UTC() }
 
 // Recover turns a stopped node's data directory into a single-node cluster. If the parameter do is false, this is a dry
-// run.
+// run. Only a dry run returns the State, which would otherwise stay in memory beside the recovered one.
 func Recover(path string, do bool) (State, Recovery, error) {
 	kept, err := ReadState(path)
 	if err != nil {
 		return State{}, Recovery{}, err
 	}
+	if do {
+		kept = State{}
+	}
+
 	dir, err := storage.Open(path)
 	if err != nil {
 		return State{}, Recovery{}, err

@@ -1,18 +1,15 @@
 package rejoin
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"slices"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
-	"github.com/lockstep-kms/lockstep/server/offline"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -24,11 +21,7 @@ const (
 	methodSetAside = "rejoin.set_aside" // set its state aside, and start as a new node
 )
 
-const (
-	partSize      = 128 << 10 // A part takes about a second on the slowest link that sites may have.
-	maxStateBytes = 4 << 30
-	callTimeout   = 2 * time.Minute // The first call makes the node replay its log.
-)
+const callTimeout = 2 * time.Minute // The first call makes the node replay its log.
 
 // offer describes a former state of a node.
 type offer struct {
@@ -52,12 +45,6 @@ type setAsideRequest struct {
 	ID    string           `cbor:"1,keyasint"`
 	Reach membership.Reach `cbor:"2,keyasint"` // what the caller has dealt with
 	Now   int64            `cbor:"3,keyasint"` // the cluster's time, in Unix ms
-}
-
-// outgoing is a former state that is being sent.
-type outgoing struct {
-	id   string
-	data []byte
 }
 
 // Register makes the node answer the calls of a rejoin.
@@ -132,6 +119,9 @@ func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (
 			continue
 		}
 		config, err := n.sealConfigOfKept(k)
+		if rpc.KindOf(err) == rpc.KindRefused { // Memory is short. The state is whole, so it must not look lost.
+			return nil, err
+		}
 		if damage = errors.Join(damage, err); err == nil {
 			add(k.aside.NodeID, k.Reach, config)
 		}
@@ -140,59 +130,6 @@ func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (
 		n.Logger.Error("data that this node saved before a rejoin cannot be read", "error", damage)
 	}
 	return all, nil
-}
-
-// serveRead returns the part at an offset. The last part is shorter than partSize. A state always gives the same bytes,
-// so concurrent readers only cost time.
-func (n *Node) serveRead(ctx context.Context, p transport.Peer, q readRequest) ([]byte, error) {
-	out := n.sending.Load()
-	if out == nil || out.id != q.ID || q.Offset == 0 {
-		v, err := n.formerView(ctx, q.ID)
-		if err != nil {
-			return nil, err
-		}
-		var b bytes.Buffer
-		if err := offline.WriteUnsigned(&b, v, q.ID); err != nil {
-			return nil, err
-		}
-		n.Record("FormerStateRead", p.Name, n.Dir.AsidePath(q.ID))
-		out = &outgoing{q.ID, b.Bytes()}
-		n.sending.Store(out)
-	}
-	if q.Offset < 0 || q.Offset > len(out.data) {
-		return nil, rpc.Errorf(rpc.KindInvalid, "the requested offset is outside the node's saved data")
-	}
-	part := out.data[q.Offset:min(q.Offset+partSize, len(out.data))]
-	if len(part) < partSize {
-		n.sending.CompareAndSwap(out, nil)
-	}
-	return part, nil
-}
-
-func (n *Node) formerView(ctx context.Context, id string) (*fsm.View, error) {
-	if v, _, err := n.Cluster.LeftBehindState(ctx); err != nil || v != nil && id == n.Dir.NodeID() {
-		return v, err
-	}
-	states, _ := keptIn(n.Dir)
-	i := slices.IndexFunc(states, func(k kept) bool { return k.aside.NodeID == id })
-	if i < 0 {
-		return nil, rpc.Errorf(rpc.KindNotFound, "the node has no saved data with this ID")
-	}
-	return n.readKept(states[i])
-}
-
-// fetch returns a former state of the named node as a backup.
-func (n *Node) fetch(ctx context.Context, name, id string) (data []byte, _ error) {
-	for int64(len(data)) < maxStateBytes {
-		part, err := callPatiently(ctx, n, name, methodRead, readRequest{ID: id, Offset: len(data)}, n.serveRead)
-		if err != nil {
-			return nil, err
-		}
-		if data = append(data, part...); len(part) < partSize {
-			return data, nil
-		}
-	}
-	return nil, rpc.Errorf(rpc.KindRefused, "the node's state is larger than 4 GiB")
 }
 
 func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRequest) (done struct{}, _ error) {

@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/seal"
-	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -46,15 +45,17 @@ func startNode(t *testing.T, path string, absent ...cluster.Peer) (n *Node, stop
 }
 
 // leftBehind returns an initialized node that knows of a later epoch, and the reach of its state.
-func leftBehind(t *testing.T) (*Node, membership.Reach) {
+func leftBehind(t *testing.T, more ...fsm.Write) (*Node, membership.Reach) {
 	t.Helper()
 	n, stop := startNode(t, t.TempDir())
 	wait.Until(t, "a leader", func() bool { return n.Cluster.Status().CanWrite })
 	keys, _ := servicetest.New(t).State().Get(fsm.KindSealConfig, seal.RecordID)
-	_, err := n.Cluster.Propose(t.Context(), &fsm.Txn{ID: servicetest.NewTxnID(), Event: "test.init",
-		Based:  n.Cluster.LogNow(),
-		Writes: []fsm.Write{{Kind: fsm.KindSealConfig, ID: seal.RecordID, Revision: 1, Body: keys.Body}}})
-	check(t, err)
+	for _, w := range append([]fsm.Write{{Kind: fsm.KindSealConfig, ID: seal.RecordID, Revision: 1, Body: keys.Body}},
+		more...) {
+		_, err := n.Cluster.Propose(t.Context(), &fsm.Txn{ID: servicetest.NewTxnID(), Event: "test.init",
+			Based: n.Cluster.LogNow(), Writes: []fsm.Write{w}})
+		check(t, err)
+	}
 	check(t, n.Dir.SetEpochs(fsm.FirstEpoch, fsm.FirstEpoch+1))
 	stop()
 	n, _ = startNode(t, n.Dir.Path()) // After the restart, it logs no more commands.
@@ -118,9 +119,9 @@ func TestOnlyTheStateThatWasOfferedIsRead(t *testing.T) {
 	t.Parallel()
 	n, reach := leftBehind(t)
 	open := func(epoch, index uint64) error {
-		r := run{Node: n, files: map[string]*archive.File{}}
+		r := run{Node: n, loaded: map[string]*loaded{}}
 		o := offer{ID: n.Dir.NodeID(), Reach: membership.Reach{Epoch: epoch, Term: reach.Term, Index: index}}
-		_, err := r.open(t.Context(), &state{node: n.Name, offer: &o})
+		_, err := r.load(t.Context(), &state{node: n.Name, offer: &o})
 		return err
 	}
 	check(t, open(reach.Epoch, reach.Index))

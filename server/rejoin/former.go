@@ -14,6 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/offline"
 	"github.com/lockstep-kms/lockstep/storage"
 )
@@ -93,7 +95,12 @@ func (n *Node) KeepsUnsettled() bool {
 func (n *Node) readKept(k kept) (*fsm.View, error) {
 	n.reading.Lock()
 	defer n.reading.Unlock()
-	s, err := offline.ReadState(k.aside.Path)
+
+	var room memory.Allowance
+	s, err := offline.ReadStateBeside(k.aside.Path, fsm.Loading{Shared: []*fsm.View{n.FSM.View()}, Fits: room.Fits})
+	if errors.Is(err, fsm.ErrNoRoom) {
+		return nil, rpc.Errorf(rpc.KindRefused, "reading %s %s", k.aside.Path, n.needs(&room))
+	}
 	return s.View(), err
 }
 
@@ -135,12 +142,12 @@ func (n *Node) OpenFormer(ctx context.Context, id string) (*ceremony.SnapshotAns
 		return nil, kms.Errorf(kms.CodeNotFound, "No node has this saved state; 'lockstep operator destruction "+
 			"status' lists the saved states.")
 	}
-	data, err := n.fetch(ctx, name, id)
+	backup, err := n.fetch(context.WithoutCancel(ctx), name, id) // The content is sent after the call has ended.
 	if err != nil {
 		return nil, kms.Errorf(kms.CodeUnavailable, "The saved state could not be fetched from node %s: %v.", name, err)
 	}
 	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
-		_, err := w.Write(data)
+		_, err := io.Copy(w, backup)
 		return err
 	}}, nil
 }

@@ -1,9 +1,7 @@
 package rejoin
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -11,7 +9,6 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -208,38 +205,4 @@ func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 		}
 		return err
 	})
-}
-
-func (r *run) read(ctx context.Context, s *state, use func(*catalog.View) error) error {
-	f, err := r.open(ctx, s)
-	if err != nil {
-		return kms.Errorf(kms.CodeUnavailable, "The state of node %s could not be read (%v). Run the command again.",
-			s.node, err)
-	}
-	for _, t := range r.known() { // Most states of an epoch are equal, and need the memory of only one.
-		if t.view != nil && r.files[t.offer.ID].Manifest.Hash == f.Manifest.Hash {
-			return use(t.view)
-		}
-	}
-	return r.Read(ctx, f, r.request.KeyShares, use)
-}
-
-// open fetches a state, once for each request.
-func (r *run) open(ctx context.Context, s *state) (*archive.File, error) {
-	if f := r.files[s.offer.ID]; f != nil {
-		return f, nil
-	}
-	data, err := r.fetch(ctx, s.node, s.offer.ID)
-	if err != nil {
-		return nil, err
-	}
-	f, err := archive.Open(bytes.NewReader(data), int64(len(data)))
-	if err != nil {
-		return nil, err
-	}
-	if f.Manifest.Epoch != s.reach().Epoch || f.Manifest.Index != s.reach().Index {
-		return nil, errors.New("the node's data changed during the operation")
-	}
-	r.files[s.offer.ID] = f
-	return f, nil
 }

@@ -14,7 +14,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -48,8 +47,9 @@ type Node struct {
 	Cluster   *cluster.Node
 	Transport *transport.Transport
 	Logger    *slog.Logger
-	// Read opens an unsigned backup with key shares, and passes its records to read.
-	Read func(ctx context.Context, f *archive.File, shares []kms.SensitiveString, read func(*catalog.View) error) error
+	// Read decrypts the state of an unsigned backup with key shares, and passes its records to read.
+	Read func(ctx context.Context, state *fsm.FSM, m *archive.Manifest, shares []kms.SensitiveString,
+		read func(*catalog.View) error) error
 	// Prove returns an error unless the shares open the given seal configuration.
 	Prove func(config []byte, shares []kms.SensitiveString) error
 	// Record writes an audit event about the former state at path, which the named member has caused.
@@ -57,7 +57,7 @@ type Node struct {
 	// Restart stops the node and starts it again.
 	Restart func()
 
-	sending     atomic.Pointer[outgoing]
+	sending     cursors
 	reading     sync.Mutex
 	sealConfigs sync.Map // of the states that were set aside, by node id
 }
@@ -76,7 +76,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 		}
 	}
 	r := &run{Node: n, request: q, merge: merge, remind: remind, approve: approve, states: states,
-		files: map[string]*archive.File{}}
+		loaded: map[string]*loaded{}}
 	for _, s := range states {
 		s.uncompared = isMergedWhole(s.record) && !s.record.Compared && (s.offer != nil || r.givesUp(s)) &&
 			level.Taken(n.FSM.View(), level.OpenItems)
@@ -110,7 +110,7 @@ type run struct {
 	merge   gate.Merge
 	remind  gate.Remind
 	states  []*state
-	files   map[string]*archive.File // the states that were fetched, by node id
+	loaded  map[string]*loaded // the states that were fetched, by node id
 
 	elsewhere []*state // states of other sites, which are only read
 

@@ -103,10 +103,17 @@ func TestDamage(t *testing.T) {
 	file, _ := newCluster(t, 2).save(t)
 	whole := func(file []byte) bool {
 		f, err := Open(bytes.NewReader(file), int64(len(file)))
-		return err == nil && f.Verify() == nil
+		_, _, streamErr := LoadStream(bytes.NewReader(file), fsm.Loading{})
+		if isWhole := err == nil && f.Verify() == nil; isWhole != (streamErr == nil) {
+			t.Fatalf("got %v from the stream, although whole is %t", streamErr, isWhole)
+		}
+		return streamErr == nil
 	}
 	if !whole(file) {
 		t.Fatal("it is not whole to begin with")
+	}
+	if _, _, err := LoadStream(bytes.NewReader(append(file, 0)), fsm.Loading{}); err == nil {
+		t.Error("the stream may go on after the backup")
 	}
 	for i := range file {
 		file[i] ^= 1 << (i % 8)
@@ -194,6 +201,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(must(os.ReadFile("testdata/wrapped.backup")))
 	f.Add([]byte(magic))
 	f.Fuzz(func(t *testing.T, data []byte) {
+		_, _, _ = LoadStream(bytes.NewReader(data), fsm.Loading{})
 		b, err := Open(bytes.NewReader(data), int64(len(data)))
 		if err != nil {
 			return

@@ -94,7 +94,7 @@ func (a commands) compareDataDirs(dir, other string) error {
 	if err != nil {
 		return err
 	}
-	there, err := offline.ReadState(other)
+	there, err := here.ReadOther(other)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,66 @@
+package rejoin
+
+import (
+	"bytes"
+	"io"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/offline"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// largeFormer returns a node that was left behind, and the backup of its state, which has several parts.
+func largeFormer(t *testing.T) (*Node, []byte) {
+	t.Helper()
+	var large []fsm.Write
+	for i := range 8 {
+		large = append(large, fsm.Write{Kind: fsm.KindKey, ID: fsm.ID([]byte{byte(i)}), Revision: 1, Term: 1,
+			Body: bytes.Repeat([]byte{byte(i)}, 50_000)})
+	}
+	n, _ := leftBehind(t, large...)
+	v, _, err := n.Cluster.LeftBehindState(t.Context())
+	check(t, err)
+
+	var backup bytes.Buffer
+	check(t, offline.WriteUnsigned(&backup, v, n.Dir.NodeID()))
+	return n, backup.Bytes()
+}
+
+func TestStateIsWrittenOnceForAllItsParts(t *testing.T) {
+	t.Parallel()
+	n, want := largeFormer(t)
+	written := 0
+	n.Record = func(_, _, _ string) { written++ }
+
+	backup, err := n.fetch(t.Context(), n.Name, n.Dir.NodeID())
+	check(t, err)
+	got, err := io.ReadAll(backup)
+	if err != nil || !bytes.Equal(got, want) || written != 1 || len(n.sending.waiting) != 0 {
+		t.Errorf("got %d of %d bytes and %v, written %d times, with %d transfers left", len(got), len(want), err,
+			written, len(n.sending.waiting))
+	}
+}
+
+func TestPartsCanBeReadAgainAndInAnyOrder(t *testing.T) {
+	t.Parallel()
+	n, want := largeFormer(t)
+	defer n.Close()
+	read := func(offset int) ([]byte, error) {
+		return n.serveRead(t.Context(), transport.Peer{}, readRequest{ID: n.Dir.NodeID(), Offset: offset})
+	}
+
+	for _, offset := range []int{0, 0, 2 * partSize, partSize, partSize, 7, 0, 0, 3 * partSize, len(want)} {
+		got, err := read(offset)
+		if err != nil || !bytes.Equal(got, want[offset:min(offset+partSize, len(want))]) {
+			t.Errorf("at %d: got %d other bytes and %v", offset, len(got), err)
+		}
+	}
+	if got := len(n.sending.waiting); got > maxCursors {
+		t.Errorf("%d transfers wait, want at most %d", got, maxCursors)
+	}
+	for _, offset := range []int{-1, len(want) + 1} {
+		_, err := read(offset)
+		wantRefusal(t, err, "outside")
+	}
+}
