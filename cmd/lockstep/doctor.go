@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -195,8 +196,9 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 		fmt.Fprintln(w, "No action is needed.")
 	}
 	causes := d.Causes()
+	isReminder := func(f kms.Finding) bool { return status.IsReminder(f) || slices.Contains(d.Reminders, f) }
 	for i, f := range causes {
-		if i > 0 && status.IsReminder(f) && !status.IsReminder(causes[i-1]) { // countProblems leaves these out.
+		if i > 0 && isReminder(f) && !isReminder(causes[i-1]) { // countProblems leaves these out.
 			fmt.Fprintln(w, "Reminders:")
 		}
 		if i == 0 {
