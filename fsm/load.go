@@ -18,6 +18,7 @@ type Loading struct {
 
 // Load is the size of a state beside others.
 type Load struct {
+	Whole  Size
 	Own    Size // Its Bytes leave out the shared records.
 	Lacked Size // the live records that the node neither has nor has deleted
 }
@@ -64,6 +65,7 @@ func (rs *restorer) findShared(r *decodedRecord) *entry {
 }
 
 func (rs *restorer) count(r *decodedRecord, isShared bool) {
+	rs.load.Whole.add(r.Kind, r.ID, r.entry)
 	before := rs.load.Own.Bytes
 	rs.load.Own.add(r.Kind, r.ID, r.entry)
 	if isShared {

@@ -60,16 +60,19 @@ func TestRefusedLoadLearnsTheWholeSize(t *testing.T) {
 	}
 }
 
-func TestSizeCountsLargeIndexedBodiesAsDecrypted(t *testing.T) {
+func TestSizeCountsOnlyPoliciesAsDecrypted(t *testing.T) {
 	n := newNode(t)
-	large := key("a", 1)
-	large.Body = make([]byte, usualBody+1000)
-	n.commit(Applied, txn(1, large, key("b", 1)))
+	write := func(kind Kind, revision uint64, size int) Write {
+		w := key("a", revision)
+		w.Kind, w.Body = kind, make([]byte, size)
+		return w
+	}
+	n.commit(Applied, txn(1, write(KindPolicy, 1, usualBody+1000), write(KindSecret, 1, 5000)))
 	if got := n.View().Size().Decrypted; got != 1000 {
 		t.Errorf("got %d, want 1000", got)
 	}
 
-	n.commit(Applied, txn(2, key("a", 2)))
+	n.commit(Applied, txn(2, write(KindPolicy, 2, 100)))
 	if got := n.View().Size().Decrypted; got != 0 {
 		t.Errorf("got %d after the body shrank, want 0", got)
 	}

@@ -111,16 +111,6 @@ func (k Kind) Irreplaceable() bool {
 	return k == KindMaterial || k == KindSecretValue || k == KindObject
 }
 
-// Indexed reports whether an unsealed node also holds the records of this kind decrypted.
-func (k Kind) Indexed() bool {
-	switch k {
-	case KindAccount, KindIdentity, KindCredential, KindManagedPolicy, KindProvider, KindKeyStore, KindKey, KindAlias,
-		KindGrant, KindSecret, KindObject, KindSetting, KindMount, KindPolicy:
-		return true
-	}
-	return false
-}
-
 // ID names a record within its kind: 1 to MaxID raw bytes, opaque to this package.
 type ID string
 

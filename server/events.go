@@ -164,7 +164,7 @@ func (n *node) recordChange(e cluster.Event, transaction []byte, propose func() 
 }
 
 // recordAdopted is a callback in cluster.Config. The node that proposed such a transaction may have withdrawn its
-// intent, because a later leader refused the transaction. A blocked audit log delays the record, but not the failover.
+// intent, because a later leader refused the transaction. A blocked audit log does not stop the failover.
 func (n *node) recordAdopted(unconfirmed []fsm.Txn) {
 	var ids []string
 	for _, t := range unconfirmed {

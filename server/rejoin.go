@@ -29,6 +29,7 @@ func (s *Server) openRejoins() {
 		Transport: n.transport,
 		Logger:    n.log,
 		Read:      n.ReadUnsigned,
+		Budgets:   n.budgets,
 		Prove:     n.ceremonies.ProveShares,
 		Record: func(event, member, path string) {
 			n.recordEvent(event, audit.Texts("by", member, "path", path)...)

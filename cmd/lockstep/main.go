@@ -12,9 +12,9 @@ import (
 	"crypto/x509"
 	"os"
 
-	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/filecmd"
+	"github.com/lockstep-kms/lockstep/server/memory"
 )
 
 func main() {

@@ -461,7 +461,6 @@ func TestMembersOnly(t *testing.T) {
 		// A member's ID under a different name is not a member either.
 		peer := peerOf(c.follower(), c.follower().r.nodeID)
 		peer.Name = stranger.name
-		_, err = leader.r.servePoll(ctx, peer, pollRequest{Bound: 1000})
-		wantKind(t, err, rpc.KindRefused)
+		wantKind(t, leader.r.onlyMembersAtLeader(ctx, peer), rpc.KindRefused)
 	})
 }

@@ -118,37 +118,46 @@ func (b Budget) LimitToUnseal(state fsm.Size) int64 {
 type Allowance struct {
 	// Catalogs is how many states like this one will be decrypted at once. If it is not 0, the state is also merged.
 	Catalogs int64
+	// Budget, if nil, is measured once the state is no longer small.
+	Budget *Budget
 
-	budget *Budget // measured once the state is no longer small
 	needed int64
+	load   fsm.Load
 }
 
 // Fits is for fsm.Loading.
 func (a *Allowance) Fits(l fsm.Load) bool {
-	needed := rounded(l.Own.Bytes) + l.Own.Records*perEntry
+	needed := l.Own.Bytes + l.Own.Records*perEntry
 	if a.Catalogs > 0 {
-		needed += a.Catalogs*(l.Own.Decrypted+l.Own.Records*perCompared) + CostOf(l.Lacked)
+		needed = rounded(l.Own.Bytes) + l.Own.Records*perEntry + CostOf(l.Lacked) +
+			a.Catalogs*(l.Own.Decrypted+l.Own.Records*perCompared)
 	}
-	a.needed = max(a.needed, needed)
+	a.needed, a.load = max(a.needed, needed), l
 	if a.needed <= SmallBackup {
 		return true
 	}
 
-	if a.budget == nil {
+	if a.Budget == nil {
 		runtime.GC()
-		a.budget = new(readLimits())
-		a.budget.Used = readUsage().Used
+		a.Budget = new(readLimits())
+		a.Budget.Used = readUsage().Used
 	}
 	return a.Limit() == 0
 }
 
 // Limit returns the memory limit that the node needs for the whole state, or 0 if it has enough.
 func (a *Allowance) Limit() int64 {
-	if a.budget == nil {
+	if a.Budget == nil {
 		return 0
 	}
-	return limitFor(a.budget.Used+a.needed, a.budget.Hard)
+	return limitFor(a.Budget.Used+a.needed, a.Budget.Hard)
 }
+
+// Load returns the size of the state so far.
+func (a *Allowance) Load() fsm.Load { return a.load }
+
+// LimitToAdd returns the memory limit that the node needs to store further records, or 0 if it has enough.
+func (b Budget) LimitToAdd(records fsm.Size) int64 { return limitFor(b.Used+CostOf(records), b.Hard) }
 
 func limitFor(needed, available int64) int64 {
 	if needed <= available {

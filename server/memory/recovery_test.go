@@ -36,9 +36,9 @@ func TestAllowanceCountsWhatAMergeAdds(t *testing.T) {
 		"all to add":       {1, fsm.Load{Own: own, Lacked: own}, 192},
 		"policies of one":  {1, fsm.Load{Own: fsm.Size{Decrypted: 40 * mib}}, 0},
 		"policies of two":  {2, fsm.Load{Own: fsm.Size{Decrypted: 40 * mib}}, 192},
-		"too much to read": {0, fsm.Load{Own: fsm.Size{Bytes: 200 * mib}}, 384},
+		"too much to read": {0, fsm.Load{Own: fsm.Size{Bytes: 200 * mib}}, 320},
 	} {
-		a := Allowance{Catalogs: row.catalogs, budget: &Budget{Used: 40 * mib, Hard: 115 * mib}}
+		a := Allowance{Catalogs: row.catalogs, Budget: &Budget{Used: 40 * mib, Hard: 115 * mib}}
 		if fits := a.Fits(row.load); fits != (row.want == 0) || a.Limit()/mib != row.want {
 			t.Errorf("%s: got %t and %d MiB, want %d MiB", name, fits, a.Limit()/mib, row.want)
 		}

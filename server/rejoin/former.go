@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
@@ -96,12 +97,28 @@ func (n *Node) readKept(k kept) (*fsm.View, error) {
 	n.reading.Lock()
 	defer n.reading.Unlock()
 
+	limit := memory.Expect(fsm.Size{}).Hard
+	if last := n.refusals[k.aside.NodeID]; last.limit == limit && time.Now().Before(last.until) {
+		return nil, last.err
+	}
+
 	var room memory.Allowance
 	s, err := offline.ReadStateBeside(k.aside.Path, fsm.Loading{Shared: []*fsm.View{n.FSM.View()}, Fits: room.Fits})
 	if errors.Is(err, fsm.ErrNoRoom) {
-		return nil, rpc.Errorf(rpc.KindRefused, "reading %s %s", k.aside.Path, n.needs(&room))
+		err = rpc.Errorf(rpc.KindRefused, "reading %s %s", k.aside.Path, needsLimit(n.Name, room.Limit()))
+		if n.refusals == nil {
+			n.refusals = map[string]refusal{}
+		}
+		n.refusals[k.aside.NodeID] = refusal{err, limit, time.Now().Add(time.Minute)}
 	}
 	return s.View(), err
+}
+
+// refusal keeps a node from filling its memory again at once for a saved state that did not fit.
+type refusal struct {
+	err   error
+	limit int64 // the memory limit at that time
+	until time.Time
 }
 
 // sealConfigOfKept remembers its result, because a share holder without an identity can make a member ask for it.

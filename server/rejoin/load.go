@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -18,9 +20,6 @@ type loaded struct {
 	state    *fsm.FSM
 	manifest *archive.Manifest
 }
-
-const mergeEach = "Otherwise merge one state at a time: stop each returning node, move its data directory aside, " +
-	"start it empty, and run 'lockstep operator snapshot merge DIR --repeat-revocations'."
 
 // read calls use with the decrypted records of a state.
 func (r *run) read(ctx context.Context, s *state, use func(*catalog.View) error) error {
@@ -50,7 +49,7 @@ func (r *run) load(ctx context.Context, s *state) (*loaded, error) {
 		return nil, err
 	}
 
-	room := memory.Allowance{Catalogs: r.statesToDecrypt(s)}
+	room := memory.Allowance{Catalogs: r.statesToDecrypt(s), Budget: r.budget}
 	how := fsm.Loading{Shared: []*fsm.View{r.FSM.View()}, Fits: room.Fits}
 	for _, other := range r.loaded {
 		how.Shared = append(how.Shared, other.state.View())
@@ -58,16 +57,15 @@ func (r *run) load(ctx context.Context, s *state) (*loaded, error) {
 	state, m, err := archive.LoadStream(backup, how)
 	switch {
 	case errors.Is(err, fsm.ErrNoRoom):
-		advice := "try again."
-		if s.isRunning() {
-			advice += " " + mergeEach
-		}
-		return nil, kms.Errorf(kms.CodeLimitExceeded, "Reading the state of node %s %s, and %s", s.node, r.needs(&room),
-			advice).WithCause(err)
+		return nil, r.noRoomError(s, r.Name, room.Limit(), room.Load())
 	case err != nil:
 		return nil, cmp.Or(backup.failure(), err)
 	case m.Epoch != s.reach().Epoch || m.Index != s.reach().Index:
 		return nil, errors.New("the node's data changed during the operation")
+	}
+
+	if err := r.checkMembersHaveRoom(ctx, s, room.Load()); err != nil {
+		return nil, err
 	}
 
 	l := &loaded{state, m}
@@ -97,8 +95,36 @@ func (r *run) statesToDecrypt(s *state) int64 {
 	return int64(len(indexes))
 }
 
-// needs says how much memory this node needs to load a state that room has refused.
-func (n *Node) needs(room *memory.Allowance) string {
+// checkMembersHaveRoom checks the other members, which receive what a merge adds.
+func (r *run) checkMembersHaveRoom(ctx context.Context, s *state, l fsm.Load) error {
+	if l.Lacked.Bytes <= memory.SmallBackup {
+		return nil
+	}
+
+	members, _ := r.Budgets(ctx)
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if limit := members[name].LimitToAdd(l.Lacked); limit > 0 && name != r.Name {
+			return r.noRoomError(s, name, limit, l)
+		}
+	}
+	return nil
+}
+
+// noRoomError also gives the cost of merging the directories. That needs less only if their states differ.
+func (r *run) noRoomError(s *state, node string, limit int64, l fsm.Load) error {
+	budget := memory.Expect(r.FSM.View().Size())
+	budget.Used += memory.CostOf(l.Lacked)
+	cost := "That fits into the present limit of node " + r.Name
+	if other := budget.LimitToRestore(l.Whole); other > 0 {
+		cost = fmt.Sprintf("That needs up to %d MiB on every member", other>>20)
+	}
+
+	return kms.Errorf(kms.CodeLimitExceeded, "Reading the state of node %s %s, and try again. Alternatively, stop each "+
+		"returning node, move its data directory aside, and merge it: 'lockstep operator snapshot merge DIR "+
+		"--repeat-revocations'. %s.", s.node, needsLimit(node, limit), cost).WithCause(fsm.ErrNoRoom)
+}
+
+func needsLimit(node string, limit int64) string {
 	return fmt.Sprintf("needs a memory limit of %d MiB on node %s. Raise the limit (MemoryMax= or --memory)",
-		room.Limit()>>20, n.Name)
+		limit>>20, node)
 }

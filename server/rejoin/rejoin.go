@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -50,6 +51,8 @@ type Node struct {
 	// Read decrypts the state of an unsigned backup with key shares, and passes its records to read.
 	Read func(ctx context.Context, state *fsm.FSM, m *archive.Manifest, shares []kms.SensitiveString,
 		read func(*catalog.View) error) error
+	// Budgets returns the memory of the members that respond.
+	Budgets func(context.Context) (map[string]memory.Budget, bool)
 	// Prove returns an error unless the shares open the given seal configuration.
 	Prove func(config []byte, shares []kms.SensitiveString) error
 	// Record writes an audit event about the former state at path, which the named member has caused.
@@ -57,9 +60,11 @@ type Node struct {
 	// Restart stops the node and starts it again.
 	Restart func()
 
+	budget      *memory.Budget // set only by tests
 	sending     cursors
 	reading     sync.Mutex
-	sealConfigs sync.Map // of the states that were set aside, by node id
+	refusals    map[string]refusal // by node id; guarded by reading
+	sealConfigs sync.Map           // of the states that were set aside, by node id
 }
 
 // Rejoin carries out the request. Unless the request agrees to everything, it first makes a dry run.

@@ -2,19 +2,21 @@ package rejoin
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/offline"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // largeFormer returns a node that was left behind, and the backup of its state, which has several parts.
-func largeFormer(t *testing.T) (*Node, []byte) {
+func largeFormer(t *testing.T, records int) (*Node, []byte) {
 	t.Helper()
 	var large []fsm.Write
-	for i := range 8 {
+	for i := range records {
 		large = append(large, fsm.Write{Kind: fsm.KindKey, ID: fsm.ID([]byte{byte(i)}), Revision: 1, Term: 1,
 			Body: bytes.Repeat([]byte{byte(i)}, 50_000)})
 	}
@@ -29,7 +31,7 @@ func largeFormer(t *testing.T) (*Node, []byte) {
 
 func TestStateIsWrittenOnceForAllItsParts(t *testing.T) {
 	t.Parallel()
-	n, want := largeFormer(t)
+	n, want := largeFormer(t, 8)
 	written := 0
 	n.Record = func(_, _, _ string) { written++ }
 
@@ -44,7 +46,7 @@ func TestStateIsWrittenOnceForAllItsParts(t *testing.T) {
 
 func TestPartsCanBeReadAgainAndInAnyOrder(t *testing.T) {
 	t.Parallel()
-	n, want := largeFormer(t)
+	n, want := largeFormer(t, 8)
 	defer n.Close()
 	read := func(offset int) ([]byte, error) {
 		return n.serveRead(t.Context(), transport.Peer{}, readRequest{ID: n.Dir.NodeID(), Offset: offset})
@@ -63,4 +65,36 @@ func TestPartsCanBeReadAgainAndInAnyOrder(t *testing.T) {
 		_, err := read(offset)
 		wantRefusal(t, err, "outside")
 	}
+}
+
+func TestRejoinNeedsRoomOnEveryMember(t *testing.T) {
+	t.Parallel()
+	const mib = 1 << 20
+	r := run{Node: &Node{Name: "a", FSM: fsm.New(fsm.Options{})}}
+	r.Budgets = func(context.Context) (map[string]memory.Budget, bool) {
+		return map[string]memory.Budget{"a": {}, "b": {Hard: 500 * mib}, "c": {Used: 50 * mib, Hard: 115 * mib}}, true
+	}
+	adding := func(size int64) error {
+		return r.checkMembersHaveRoom(t.Context(), &state{node: "old"}, fsm.Load{Lacked: fsm.Size{Bytes: size}})
+	}
+
+	check(t, adding(50*mib))
+	wantRefusal(t, adding(60*mib), "192 MiB on node c")
+}
+
+func TestOnlyUnsharedRecordsNeedMemory(t *testing.T) {
+	t.Parallel()
+	n, _ := largeFormer(t, 50)
+	_, reach, err := n.Cluster.LeftBehindState(t.Context())
+	check(t, err)
+	n.budget = &memory.Budget{Hard: 5 << 20}
+	read := func() error {
+		r := run{Node: n, loaded: map[string]*loaded{}}
+		_, err := r.load(t.Context(), &state{node: n.Name, offer: &offer{ID: n.Dir.NodeID(), Reach: reach}})
+		return err
+	}
+	check(t, read())
+
+	n.FSM = fsm.New(fsm.Options{})
+	wantRefusal(t, read(), "needs a memory limit of 64 MiB on node a1")
 }

@@ -29,12 +29,3 @@ func TestEveryKindHasAWholeRow(t *testing.T) {
 		}
 	}
 }
-
-// Estimates of memory rely on fsm.Kind.Indexed.
-func TestStateMachineKnowsTheIndexedKinds(t *testing.T) {
-	for _, kind := range fsm.Kinds() {
-		if got, want := kind.Indexed(), KindOf(kind).isIndexed(); got != want {
-			t.Errorf("%v: got Indexed = %t, want %t", kind, got, want)
-		}
-	}
-}
