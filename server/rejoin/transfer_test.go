@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/offline"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -84,7 +85,7 @@ func TestRejoinNeedsRoomOnEveryMember(t *testing.T) {
 
 func TestOnlyUnsharedRecordsNeedMemory(t *testing.T) {
 	t.Parallel()
-	n, _ := largeFormer(t, 50)
+	n, backup := largeFormer(t, 50)
 	_, reach, err := n.Cluster.LeftBehindState(t.Context())
 	check(t, err)
 	n.budget = &memory.Budget{Hard: 5 << 20}
@@ -93,8 +94,11 @@ func TestOnlyUnsharedRecordsNeedMemory(t *testing.T) {
 		_, err := r.load(t.Context(), &state{node: n.Name, offer: &offer{ID: n.Dir.NodeID(), Reach: reach}})
 		return err
 	}
-	check(t, read())
 
 	n.FSM = fsm.New(fsm.Options{})
 	wantRefusal(t, read(), "needs a memory limit of 64 MiB on node a1")
+
+	n.FSM, _, err = archive.LoadStream(bytes.NewReader(backup), fsm.Loading{})
+	check(t, err)
+	check(t, read())
 }
