@@ -77,8 +77,8 @@ func (v *visit) Remedy(e *kms.Error) string {
 		return "Check whether the change was made before you try again."
 	case class == kms.ClassInternal:
 		return "Ask the operator to look up this request ID in the node's log: " + v.RequestID()
-	case class == kms.ClassUnavailable && status.Advice[v.Health.Reason] != "":
-		return "Try another node. For the operator: " + status.Advice[v.Health.Reason] + "."
+	case class == kms.ClassUnavailable && status.ReasonAdvice(v.Health.Reason) != "":
+		return "Try another node. For the operator: " + status.ReasonAdvice(v.Health.Reason) + "."
 	case class == kms.ClassUnavailable:
 		return "Try again in a moment, or use another node."
 	}

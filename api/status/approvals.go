@@ -35,5 +35,5 @@ func (r *Report) JudgeApprovals(a *ceremony.ApprovalStatus) {
 	if a.Overdue > 0 {
 		held += fmt.Sprintf(" (%d past due)", a.Overdue)
 	}
-	r.Warn("approvals", "waiting for approval: %s, %s", text.Count(a.Pending, "request"), held)
+	r.Warn(approvals, text.Count(a.Pending, "request"), held)
 }

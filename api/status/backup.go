@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -54,14 +53,14 @@ func (r *Report) judgeNodeBackup(h *wire.HealthAnswer) {
 	late := time.Duration(b.OverdueSeconds) * time.Second
 	switch {
 	case b.Failure != "":
-		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
+		r.Warn(backupFailed, h.Name, b.Failure)
 	// A backup is also overdue after a restore, or on an uninitialized node that found backups. Other
 	// findings cover those two cases.
 	case late > time.Hour && !b.AwaitsRelease && b.Found == 0:
-		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
+		r.Warn(backupOverdue, h.Name, late)
 	}
 	if b.VersionsUnseen {
-		r.Warn("backup_versions", "%s cannot list the bucket's versions, so removed backups may remain", h.Name)
+		r.Warn(backupVersions, h.Name)
 	}
 }
 
@@ -69,24 +68,16 @@ func (r *Report) judgeNodeBackup(h *wire.HealthAnswer) {
 // been judged.
 func (r *Report) judgeClusterBackups() {
 	var current []*wire.HealthAnswer
-	waits, foundIn := false, ""
+	waits := false
 	for _, n := range r.Nodes {
 		h := n.Health
 		if h != nil && h.Initialized && !n.LeftBehind && !IsQuarantined(h) {
 			current = append(current, h)
 		}
-		if h != nil && h.Backup != nil {
-			waits, foundIn = waits || h.Backup.AwaitsRelease, cmp.Or(foundIn, h.Backup.Destination)
-		}
+		waits = waits || h != nil && h.Backup != nil && h.Backup.AwaitsRelease
 	}
 	if waits {
-		r.Warn("backup_held", "no backups are made until the restore is released")
+		r.Warn(backupHeld)
 	}
 	r.remindOfBackups(current)
-	// emptyNodeAdvice advises a restore only if no node is initialized.
-	for i, f := range r.Findings {
-		if foundIn != "" && f.Advice == Advice["not_restored"] {
-			r.Findings[i].Advice = withFile(f.Advice, foundIn)
-		}
-	}
 }

@@ -38,15 +38,15 @@ func TestBackupReminders(t *testing.T) {
 
 		"'lockstep operator snapshot merge /srv/x.backup'": {Made: made, Ahead: "x.backup", Destination: "/srv"},
 	} {
-		got := judgeBackupsOf(servingWith(b)).Findings
-		if len(got) != 1 || !IsReminder(got[0]) || !strings.Contains(fmt.Sprint(got), want) {
+		got := judgeBackupsOf(servingWith(b)).rendered()
+		if len(got) != 1 || !isReminder(got[0]) || !strings.Contains(fmt.Sprint(got), want) {
 			t.Errorf("got %v, want the reminder %s", got, want)
 		}
 	}
 	empty := servingWith(nil)
 	empty.HasKeys = false
 	for _, h := range []*wire.HealthAnswer{empty, servingWith(&ceremony.BackupAnswer{Made: made})} {
-		if got := judgeBackupsOf(h).Findings; len(got) > 0 {
+		if got := judgeBackupsOf(h).rendered(); len(got) > 0 {
 			t.Errorf("false alarm: %v", got)
 		}
 	}
@@ -55,7 +55,7 @@ func TestBackupReminders(t *testing.T) {
 func TestClusterStatusNamesTheBackupBucket(t *testing.T) {
 	r := judgeBackupsOf(servingWith(&ceremony.BackupAnswer{Ahead: "x.backup"}))
 	inside := judgeBackupsOf(servingWith(&ceremony.BackupAnswer{Ahead: "x.backup", Destination: "s3://b/"}))
-	r.JudgeCollected(&kms.ClusterStatusAnswer{Findings: inside.Findings})
+	r.JudgeCollected(&kms.ClusterStatusAnswer{Findings: inside.rendered()})
 	if !strings.HasSuffix(r.MergeAdvice(), "merge s3://b/x.backup'") {
 		t.Error(r.MergeAdvice())
 	}
@@ -64,16 +64,16 @@ func TestClusterStatusNamesTheBackupBucket(t *testing.T) {
 func TestFoundBackupsAreRestoredOnlyIntoAnEmptyCluster(t *testing.T) {
 	empty := &wire.HealthAnswer{Reason: "not_initialized",
 		Backup: &ceremony.BackupAnswer{Found: 1, Destination: "/srv"}}
-	if got := fmt.Sprint(judgeBackupsOf(empty).Findings); !strings.Contains(got, "snapshot restore /srv") {
+	if got := fmt.Sprint(judgeBackupsOf(empty).rendered()); !strings.Contains(got, "snapshot restore /srv") {
 		t.Error(got)
 	}
-	if got := fmt.Sprint(judgeBackupsOf(empty, servingWith(nil)).Findings); strings.Contains(got, "snapshot restore") {
+	if got := fmt.Sprint(judgeBackupsOf(empty, servingWith(nil)).rendered()); strings.Contains(got, "snapshot restore") {
 		t.Error(got)
 	}
 }
 
 func TestMergeAdviceCoversRekeysAndRehearsals(t *testing.T) {
-	if a := Advice[BackupAhead]; !strings.Contains(a, "rekey") || !strings.Contains(a, "rehearsal") {
+	if a := backupAhead.Advice; !strings.Contains(a, "rekey") || !strings.Contains(a, "rehearsal") {
 		t.Error(a)
 	}
 }

@@ -29,7 +29,7 @@ func TestWhatBackupsMean(t *testing.T) {
 			r.Nodes = append(r.Nodes, &Reported{Node: Node{Health: &wire.HealthAnswer{Reason: tt.reason, Backup: b}}})
 		}
 		r.Judge(time.Now())
-		if got := fmt.Sprint(r.Findings); !strings.Contains(got, tt.says) || strings.Contains(got, tt.without) {
+		if got := fmt.Sprint(r.rendered()); !strings.Contains(got, tt.says) || strings.Contains(got, tt.without) {
 			t.Errorf("%+v: %s", tt.backup, got)
 		}
 	}

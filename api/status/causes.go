@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,143 +10,128 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A cause is a topic that explains findings of other topics. The texts of its details are appended to its own. Its
+// A cause is a kind that explains findings of other kinds. The texts of its details are appended to its own. Its
 // symptoms are left out: those that outlast the cause appear once it is fixed.
 type cause struct {
-	topic             string
-	details, symptoms []string
+	topic             *Kind
+	details, symptoms []*Kind
 }
 
 var (
-	quorumSymptoms = []string{"needed", "unwell", "unheard", "bearing", "sealed", "no_lease", "no_quorum", "behind",
-		"not_joined", "told:not_joined"}
-	auditSymptoms = []string{"audit_files", "no_quorum", "unheard", "bearing"}
-	joinDetails   = []string{"told:membership", "told:not_joined", "told:receiving_snapshot"}
+	quorumSymptoms = []*Kind{needed, unwell, unheard, bearing, sealedReason, noLease, noQuorum, behind,
+		notJoined, toldNotJoined}
+	auditSymptoms = []*Kind{auditFiles, noQuorum, unheard, bearing}
+	joinDetails   = []*Kind{toldMembership, toldNotJoined, toldReceiving}
 )
 
-// causes is in the order in which an operator should act. Topics that are not listed come at the empty one.
+// causes is in the order in which an operator should act. Kinds that are not listed come at nil.
 var causes = []cause{
 	{topic: dataDirMissing}, // Other advice may include a restart.
-	{twoClusters, nil, []string{"leaders", "site_leaders", "unheard", "behind", "bearing", "sealed"}},
+	{twoClusters, nil, []*Kind{leaders, siteLeaders, unheard, behind, bearing, sealedReason}},
 	// While a node cannot be queried or cannot write, a failover would be premature.
-	{topic: "wrong_host"},
-	{topic: "expired"},
-	{topic: "unknown_ca"},
-	{topic: "proxy"},
-	{"disk", []string{"space"}, []string{"no_quorum", "no_lease", "unheard", "bearing", "behind", "disconnected"}},
-	{"audit_blocked", []string{"audit_sink", "space"}, auditSymptoms},
-	{"digest_split", []string{"told:digest_split"}, []string{"no_quorum"}},
-	{"emptied", nil, append([]string{"told:membership"}, quorumSymptoms...)},
-	{isolated, []string{peerNetwork}, []string{sealedAndIsolated, "disconnected", "unwell", "unheard", "bearing",
-		"no_lease", "no_quorum", "behind"}},
-	{"site_no_leader", nil, quorumSymptoms},
-	{"no_leader", nil, quorumSymptoms},
-	{"own_cluster", []string{"bearing"}, []string{"leaders", "site_leaders", "unheard", "behind"}},
-	{"not_joined", joinDetails, []string{"unheard"}},
-	{"not_initialized", joinDetails, nil},
-	{"site_empty", joinDetails, nil},
-	{topic: "told:membership"},
-	{"disconnected", nil, quorumSymptoms},
-	{topic: "not_restored"},
-	{topic: "site_alone"},
-	{topic: "all_empty"},
-	{topic: "sealed"},
-	{peerNetwork, nil, []string{"audit_unreadable"}},
-	{"left_behind", []string{"superseded", "unfenced", "unmerged", "bearing"},
-		[]string{"former_address", "told:schedule_held", "switching"}},
-	{topic: "superseded"},
-	{topic: "quarantined"},
-	{"unreachable", []string{"bearing"}, []string{"unheard"}},
-	{"unwell", []string{"bearing"}, []string{"unheard"}},
-	{"needed", []string{"bearing"}, []string{"unheard"}},
-	{topic: "no_member"},
-	{"no_vote", []string{"bearing"}, nil},
-	{"joining", []string{"bearing"}, nil},
-	{topic: "unmerged"},
-	{topic: BackupAhead},
-	{topic: ""},
+	{topic: wrongHost},
+	{topic: expired},
+	{topic: unknownCA},
+	{topic: proxy},
+	{disk, []*Kind{space}, []*Kind{noQuorum, noLease, unheard, bearing, behind, disconnected}},
+	{auditBlocked, []*Kind{auditSink, space}, auditSymptoms},
+	{digestSplit, []*Kind{toldDigestSplit}, []*Kind{noQuorum}},
+	{emptied, nil, append([]*Kind{toldMembership}, quorumSymptoms...)},
+	{isolated, []*Kind{peerNetwork}, []*Kind{sealedAndIsolated, disconnected, unwell, unheard, bearing,
+		noLease, noQuorum, behind}},
+	{siteNoLeader, nil, quorumSymptoms},
+	{noLeader, nil, quorumSymptoms},
+	{ownCluster, []*Kind{bearing}, []*Kind{leaders, siteLeaders, unheard, behind}},
+	{notJoined, joinDetails, []*Kind{unheard}},
+	{notInitialized, joinDetails, nil},
+	{siteEmpty, joinDetails, nil},
+	{topic: toldMembership},
+	{disconnected, nil, quorumSymptoms},
+	{topic: notRestored},
+	{topic: siteAlone},
+	{topic: allEmpty},
+	{topic: sealedReason},
+	{peerNetwork, nil, []*Kind{AuditUnreadable}},
+	{leftBehind, []*Kind{superseded, unfenced, Unmerged, bearing},
+		[]*Kind{formerAddress, scheduleHeld, switching}},
+	{topic: superseded},
+	{topic: quarantined},
+	{unreachable, []*Kind{bearing}, []*Kind{unheard}},
+	{unwell, []*Kind{bearing}, []*Kind{unheard}},
+	{needed, []*Kind{bearing}, []*Kind{unheard}},
+	{topic: noMember},
+	{noVote, []*Kind{bearing}, nil},
+	{joining, []*Kind{bearing}, nil},
+	{topic: Unmerged},
+	{topic: backupAhead},
+	{topic: nil},
 	// A release resumes deletions, so every other problem comes first.
-	{"backup_held", []string{"told:schedule_held"}, nil},
-	{topic: "told:schedule_held"},
+	{backupHeld, []*Kind{scheduleHeld}, nil},
+	{topic: scheduleHeld},
 	{topic: connectionsFull},
-	{topic: "audit_missed"},
-	{topic: "audit_lost"},
+	{topic: auditMissed},
+	{topic: auditLost},
 }
 
-// topic says what a finding is about. It is finer than the check, whose names must stay as they are.
-func (r *Report) topic(f kms.Finding) string { return cmp.Or(r.topics[f.Text], f.Check) }
-
-func (r *Report) setLastTopic(topic string) { r.setTopic(r.Findings[len(r.Findings)-1], topic) }
-
-func (r *Report) setTopic(f kms.Finding, topic string) {
-	if r.topics == nil {
-		r.topics = map[string]string{}
-	}
-	r.topics[f.Text] = topic
+// Step is one cause with its advice.
+type Step struct {
+	kms.Finding
+	Reminder bool
 }
 
-// Causes reduces findings to one for each cause. The first is the operator's next step.
-func (r *Report) Causes(findings []kms.Finding) (all []kms.Finding) {
-	rank := func(f kms.Finding) int {
-		if i := slices.IndexFunc(causes, func(c cause) bool { return c.topic == r.topic(f) }); i >= 0 {
-			return i
-		}
-		return slices.IndexFunc(causes, func(c cause) bool { return c.topic == "" })
+// Steps returns one step for each cause, the most urgent first and the reminders last. A backup that is ahead ranks
+// among the problems, because it must be merged before held deletions are released.
+func Steps(findings []Finding) []Step {
+	isLater := func(f Finding) bool { return f.Kind.Severity == Reminder && !isBackupAhead(f) }
+	urgent := slices.DeleteFunc(slices.Clone(findings), isLater)
+	later := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return !isLater(f) })
+	return append(reduce(urgent), reduce(later)...)
+}
+
+func rank(f Finding) int {
+	if i := slices.IndexFunc(causes, func(c cause) bool { return f.is(c.topic) }); i >= 0 {
+		return i
 	}
-	rest := slices.Clone(findings)
-	slices.SortStableFunc(rest, func(a, b kms.Finding) int { return rank(a) - rank(b) })
+	return slices.IndexFunc(causes, func(c cause) bool { return c.topic == nil })
+}
+
+func reduce(rest []Finding) (all []Step) {
+	slices.SortStableFunc(rest, func(a, b Finding) int { return rank(a) - rank(b) })
 	for len(rest) > 0 {
 		first, c := rest[0], causes[rank(rest[0])]
 		var texts []string
-		rest = slices.DeleteFunc(rest, func(f kms.Finding) bool {
-			topic := r.topic(f)
-			if topic == r.topic(first) && f.Advice == first.Advice || slices.Contains(c.details, topic) {
+		rest = slices.DeleteFunc(rest, func(f Finding) bool {
+			if (f.is(first.Kind.topic) && f.Advice() == first.Advice()) || f.is(c.details...) {
 				texts = append(texts, plainText(f))
 				return true
 			}
-			return slices.Contains(c.symptoms, topic)
+			return f.is(c.symptoms...)
 		})
-		first.Text = joinTexts(texts)
-		if c.topic == "told:schedule_held" {
-			first.Advice = Advice["schedule_held"]
-		}
-		all = append(all, first)
+
+		advice := first.fill(cmp.Or(first.Kind.plainAdvice, first.Kind.Advice))
+		all = append(all, Step{kms.Finding{Check: first.Kind.Check, Text: joinTexts(texts), Advice: advice},
+			first.Kind.Severity == Reminder})
 	}
 	return all
 }
 
-// reasonTexts explains the reasons in a health response. The findings keep the codes, for scripts.
-var reasonTexts = map[string]string{
-	"audit_blocked":   "the audit log cannot be written",
-	"clock":           "the clock differs from the cluster's time",
-	"digest_split":    "the nodes' data has diverged",
-	"disk":            "the data disk is full, stalled or failing",
-	"no_lease":        "not serving requests, because no leader has renewed the lease",
-	"no_quorum":       "not accepting writes, because there is no quorum",
-	"not_initialized": "not initialized (no cluster data)",
-	"seal_config":     "the seal configuration cannot be read",
-	"sealed":          "sealed, and not serving requests",
-	"stopping":        "shutting down",
-}
+// repeatedAddress matches the parts of a connection error that repeat the address.
+var repeatedAddress = regexp.MustCompile(`^(Get "\S+": )?(dial tcp \S+: )?`)
 
-func plainText(f kms.Finding) string {
-	for _, separator := range []string{": ", " is "} {
-		if node, ok := strings.CutSuffix(f.Text, separator+f.Check); ok && reasonTexts[f.Check] != "" {
-			return node + ": " + reasonTexts[f.Check]
-		}
+func plainText(f Finding) string {
+	if f.Kind.plainText == "" {
+		return f.Text()
 	}
-	return f.Text
+	f.Args = maps.Clone(f.Args)
+	f.Args["error"] = repeatedAddress.ReplaceAllString(f.Args["error"], "")
+	return f.fill(f.Kind.plainText)
 }
-
-// notResponding matches the parts of a connection error that repeat the address.
-var notResponding = regexp.MustCompile(` is not responding: (Get "\S+": )?(dial tcp \S+: )?`)
 
 // joinTexts joins the texts of findings, and gives a message that several nodes report only once.
 func joinTexts(texts []string) string {
 	var messages []string
 	nodes := map[string][]string{}
 	for _, text := range texts {
-		text = notResponding.ReplaceAllString(text, ": not responding: ")
 		if node, message, ok := strings.Cut(text, ": "); ok && !strings.Contains(node, " ") {
 			text, nodes[message] = message, append(nodes[message], node)
 		}

@@ -55,21 +55,21 @@ func TestRestoreAndInitNeedProofThatNoNodeHasData(t *testing.T) {
 		nodes := states[i%8] + " " + states[i/8%8] + " " + states[i/64]
 		want := strings.Contains(nodes, "formed") &&
 			strings.NewReplacer("formed", "", "empty", "", " ", "").Replace(nodes) == ""
-		if got := fmt.Sprint(clusterOf(nodes, nil).Findings); harmful.MatchString(got) != want {
+		if got := fmt.Sprint(clusterOf(nodes, nil).rendered()); harmful.MatchString(got) != want {
 			t.Fatalf("%s: %s", nodes, got)
 		}
 	}
-	for check, advice := range Advice {
-		if harmful.MatchString(advice) && check != "all_empty" && check != "not_restored" && check != "site_alone" {
-			t.Errorf("only emptyNodeAdvice may advise a restore or init, not %s", check)
+	for _, k := range Kinds {
+		if harmful.MatchString(k.Advice) && k != allEmpty && k != notRestored && k != siteAlone {
+			t.Errorf("only judgeEmptyNode may advise a restore or init, not %s", k.Check)
 		}
 	}
 }
 
 func TestEmptyNodesAreCheckedBeforeARestore(t *testing.T) {
-	for _, check := range []string{"all_empty", "not_restored"} {
-		if before, _, _ := strings.Cut(Advice[check], "snapshot restore"); !strings.Contains(before, "volume mounted") {
-			t.Errorf("got %q, want the advice to check the volumes first", Advice[check])
+	for _, k := range []*Kind{allEmpty, notRestored} {
+		if before, _, _ := strings.Cut(k.Advice, "snapshot restore"); !strings.Contains(before, "volume mounted") {
+			t.Errorf("got %q, want the advice to check the volumes first", k.Advice)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func TestAnIncidentIsOneCause(t *testing.T) {
 		r := clusterOf(tt.nodes, tt.site)
 		r.JudgeMembers(voters("a", "b", "c"))
 		r.JudgeReplaced([]ceremony.NodeCopies{{Node: "b"}, tt.c})
-		got := r.Causes(slices.DeleteFunc(r.Findings, IsReminder))
+		got := steps(r.Of(Problem))
 		_, command, _ := strings.Cut(fmt.Sprint(got), "'lockstep ")
 		command, _, _ = strings.Cut(command, "'")
 		if len(got) != 1 || command != tt.command || !strings.Contains(fmt.Sprint(got), tt.says) {
@@ -114,7 +114,7 @@ func TestAnIncidentIsOneCause(t *testing.T) {
 
 func TestAFailoverHidesNoOtherCause(t *testing.T) {
 	r := clusterOf("up clock down down", &kms.Site{Name: "-", LeftBehind: []string{"d"}})
-	if got := r.Causes(slices.DeleteFunc(r.Findings, IsReminder)); checks(got) != "left_behind unreachable clock" {
+	if got := steps(r.Of(Problem)); checks(got) != "left_behind unreachable clock" {
 		t.Error(got)
 	}
 }
@@ -122,27 +122,35 @@ func TestAFailoverHidesNoOtherCause(t *testing.T) {
 // The sink may be a collector, and the audit disk healthy.
 func TestBlockedAuditLogNamesTheSink(t *testing.T) {
 	r := clusterOf("up up audit_blocked", nil)
-	r.Warn("audit_sink", "%s: the audit sink syslog+tcp://logs:514 is not accepting records", "c")
+	r.Warn(auditSink, "c", "syslog+tcp://logs:514")
 
-	got := r.Causes(r.Findings)[0]
+	got := steps(r.Findings)[0]
 	if !strings.Contains(got.Text, "syslog+tcp://logs:514") || !strings.Contains(got.Advice, "sink") {
 		t.Errorf("the next step is %+v, want it to name the sink and advise repairing it", got)
 	}
 }
 
 func TestCausesArePlainEnglish(t *testing.T) {
-	for reason, want := range reasonTexts {
+	for _, k := range slices.DeleteFunc(slices.Clone(reasons), func(k *Kind) bool { return k == quarantined }) {
+		reason, want := k.Check, strings.TrimPrefix(k.plainText, "{node}: ")
 		r := clusterOf("up "+reason+" "+reason, nil)
-		if got := r.Causes(r.Findings); got[0].Text != "b, c: "+want || !strings.HasSuffix(r.Findings[0].Text, reason) {
-			t.Errorf("%v from %v", got, r.Findings)
+		if got := steps(r.Findings); got[0].Text != "b, c: "+want || !strings.HasSuffix(r.rendered()[0].Text, reason) {
+			t.Errorf("%v from %v", got, r.rendered())
 		}
 	}
 	r := new(Report)
 	r.judgeWarnings(warnedOf(wire.WarningScheduleHeld))
-	for _, want := range []string{"schedule_held", "backup_held"} {
-		if got := r.Causes(r.Findings); len(got) != 1 || got[0].Advice != Advice[want] {
+	for _, want := range []string{scheduleHeld.plainAdvice, backupHeld.Advice} {
+		if got := steps(r.Findings); len(got) != 1 || got[0].Advice != want {
 			t.Errorf("%s: %v", want, got)
 		}
-		r.Warn("backup_held", "held")
+		r.Warn(backupHeld)
+	}
+}
+
+func TestMergeComesBeforeARelease(t *testing.T) {
+	got := steps([]Finding{backupHeld.With(), noPeers.With("a"), backupAhead.With("a", "file")})
+	if checks(got) != "backup_ahead backup_held no_peers" {
+		t.Error(got)
 	}
 }

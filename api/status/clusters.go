@@ -7,8 +7,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-const twoClusters = "two_clusters"
-
 // DescribeClusters returns "" unless the nodes belong to more than one cluster. A node may be nil.
 func DescribeClusters(nodes []*wire.HealthAnswer) string {
 	names := map[string][]string{}
@@ -38,6 +36,6 @@ func (r *Report) judgeClusters() {
 	}
 
 	if text := DescribeClusters(nodes); text != "" {
-		r.Warn(twoClusters, "%s", text)
+		r.Warn(twoClusters, text)
 	}
 }

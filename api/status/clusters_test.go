@@ -15,7 +15,7 @@ func TestSeparateClustersAreNoElection(t *testing.T) {
 		}
 		r.Judge(time.Unix(1, 0))
 
-		got := r.Causes(r.Findings)
+		got := steps(r.Findings)
 		if len(got) != min(len(want), 1) || (want != "" && !strings.HasSuffix(got[0].Text, want)) {
 			t.Errorf("%s: got %+v, want only %q", ids, got, want)
 		}

@@ -2,9 +2,6 @@ package status
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// connectionsFull is the check of the reminder that a node has reached its connection limit.
-const connectionsFull = "connections_full"
-
 // Connections returns the node's client connections, or nil if its release does not report them.
 func (s *Sample) Connections() *kms.ConnectionUsage {
 	get := func(name string) int64 { return int64(s.Sum(name)) }
@@ -18,7 +15,6 @@ func (s *Sample) Connections() *kms.ConnectionUsage {
 // JudgeConnections adds a reminder if a node has had to close connections.
 func (r *Report) JudgeConnections(node string, u *kms.ConnectionUsage) {
 	if u.Evicted+u.Refused > 0 {
-		r.Warn(connectionsFull, "%s has run out of client connections since it started: %d evicted, %d refused",
-			node, u.Evicted, u.Refused)
+		r.Warn(connectionsFull, node, u.Evicted, u.Refused)
 	}
 }

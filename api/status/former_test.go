@@ -30,7 +30,7 @@ func causesOf(members []kms.Member, nodes ...any) []kms.Finding {
 		r.JudgeUnasked(members)
 		r.JudgeMembers(members)
 	}
-	return r.Causes(r.Findings)
+	return steps(r.Findings)
 }
 
 func wantNextStep(t *testing.T, name string, got []kms.Finding, want, not string) {
@@ -58,18 +58,19 @@ func TestEmptyNodeWithAClusterOfItsOwn(t *testing.T) {
 func TestAddressOfARemovedNode(t *testing.T) {
 	removed := wire.HealthAnswer{Initialized: true, Sealed: true, Reason: "sealed",
 		Warnings: &[]wire.NodeWarning{{Code: wire.WarningMembership, Text: "removed"}}}
-	const update = SetProfile + " --addr https://a,https://b'"
+	const setProfile = "lockstep profile set PROFILE"
+	const update = setProfile + " --addr https://a,https://b'"
 	two := voters("a", "b")
 
 	wantNextStep(t, "stopped", causesOf(two, ledByB, ledByB, "refused"), update, "operator remove")
 	wantNextStep(t, "running", causesOf(two, ledByB, ledByB, removed), update, "unseal")
 	wantNextStep(t, "most are gone", causesOf(two, ledByB, ledByB, "x", "x", "x"), update, "recovery")
-	wantNextStep(t, "a member", causesOf(voters("a", "b", "c"), ledByB, ledByB, "refused"), "remove c", SetProfile)
+	wantNextStep(t, "a member", causesOf(voters("a", "b", "c"), ledByB, ledByB, "refused"), "remove c", setProfile)
 	one := ledByB
 	one.Members = 2
 	wantNextStep(t, "no credentials", causesOf(nil, one, one, "refused"), update, "operator remove")
-	wantNextStep(t, "no credentials, a member", causesOf(nil, one, "refused"), "operator remove", SetProfile)
-	wantNextStep(t, "a member is silent", causesOf(two, ledByB, "refused", removed), "message", SetProfile)
+	wantNextStep(t, "no credentials, a member", causesOf(nil, one, "refused"), "operator remove", setProfile)
+	wantNextStep(t, "a member is silent", causesOf(two, ledByB, "refused", removed), "message", setProfile)
 }
 
 func TestFirstNodeOfAGrownCluster(t *testing.T) {
@@ -78,7 +79,7 @@ func TestFirstNodeOfAGrownCluster(t *testing.T) {
 
 	got := causesOf(nil, first, ledByB, ledByB)
 	wantNextStep(t, "grown", got, "add the other nodes to peers", "b has no")
-	if len(got) != 1 || !IsReminder(got[0]) {
+	if len(got) != 1 || !isReminder(got[0]) {
 		t.Errorf("got %v, want one reminder", got)
 	}
 }

@@ -12,24 +12,14 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Warn adds a warning for the operator. The parameter check selects the warning's entry in the map Advice. Any {} in
-// the advice is replaced by args[0].
-func (r *Report) Warn(check, format string, args ...any) {
-	advice := cmp.Or(Advice[check], Advice["told"])
-	if len(args) > 0 {
-		advice = strings.ReplaceAll(advice, "{}", fmt.Sprint(args[0]))
-	}
-	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: advice}
-	r.Warnings, r.Findings = append(r.Warnings, f.Text), append(r.Findings, f)
-}
-
 // Judge summarizes the nodes' reports and adds warnings for the problems it finds.
 func (r *Report) Judge(now time.Time) {
-	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
+	leading, running, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	r.MarkLeftBehind()
 	r.SkipNodes((*Reported).gap)
 	r.SkipNodes((*Reported).growthGap)
@@ -49,8 +39,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeDataDir(h)
 		if IsQuarantined(h) { // Whatever else it reports is about a state that the cluster has left.
 			if !r.isLeftBehind(h.Name) {
-				r.Warn(h.Reason, "%s: %s", h.Name, cmp.Or(h.Warning, h.Reason))
-				r.adviseRejoin(h.Site)
+				r.Warn(quarantined, h.Name, cmp.Or(h.Warning, h.Reason), sitename.Rejoin(h.Site))
 			}
 			continue
 		}
@@ -58,31 +47,29 @@ func (r *Report) Judge(now time.Time) {
 			continue
 		}
 		r.Serves, r.Writes = r.Serves || h.CanServeCrypto, r.Writes || h.CanWrite
-		versions[h.Version] = true
+		running[h.Version] = true
 		// A node that has heard no leader since its start has not applied the level in its log.
 		if h.Level != nil && h.LagSeconds >= 0 && (r.Level == nil || h.Leader) {
 			r.Level = h.Level
 		}
 		if h.Leader {
-			leaders[h.Name] = true
+			leading[h.Name] = true
 		}
 		switch {
 		case h.Sealed && h.Initialized:
-			r.Warn("sealed", "%s is sealed", h.Name)
+			r.Warn(sealed, h.Name)
 		case isCutOff(h) && h.Reason == string(kms.CodeNoQuorum): // judgeCutOff reports it.
 		case h.Reason == string(kms.CodeNotInitialized):
-			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
-			r.replaceLastAdvice(r.emptyNodeAdvice(h))
+			r.judgeEmptyNode(h)
 		case h.Reason != "":
-			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
+			r.Warn(reasonKind(h.Reason), h.Name)
 		}
 		r.judgeWarnings(h)
 		if h.ListsNoPeers {
-			r.Warn(noPeers, "%s has no other node in its peers setting, so its replacement would start an empty "+
-				"cluster", h.Name)
+			r.Warn(noPeers, h.Name)
 		}
 		if h.AppliedIndex+maxLagEntries < newest && !h.CutOff {
-			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)
+			r.Warn(behind, h.Name, newest-h.AppliedIndex)
 		}
 		r.judgeNodeBackup(h)
 		r.judgeUnseal(n.Addr, h)
@@ -96,26 +83,24 @@ func (r *Report) Judge(now time.Time) {
 	r.judgeClusters()
 	r.judgeClusterBackups()
 	r.JudgeApprovals(r.approvalsInMetrics())
-	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
-	if len(leaders) > 1 {
-		r.Warn("leaders", "more than one node claims to be the leader: %s", r.Leader)
-		if r.HasSites() {
-			r.replaceLastAdvice("site_leaders")
-		}
+	r.Leader = strings.Join(slices.Sorted(maps.Keys(leading)), ", ")
+	if len(leading) > 1 && r.HasSites() {
+		r.Warn(siteLeaders, r.Leader, sitename.Rejoin(r.anySite()))
+	} else if len(leading) > 1 {
+		r.Warn(leaders, r.Leader)
 	}
-	if len(versions) > 1 {
-		r.Warn("versions", "the nodes have different versions: %s", strings.Join(slices.Sorted(maps.Keys(versions)), ", "))
+	if len(running) > 1 {
+		r.Warn(versions, strings.Join(slices.Sorted(maps.Keys(running)), ", "))
 	}
 	r.JudgeSites(now)
 	if r.Serves && !r.Writes {
-		r.Warn("no_quorum", "no node accepts %s", "writes")
+		r.Warn(noWrites)
 	}
 	r.judgeLeaderless()
 	r.adviseFormerMembers(r.membersIfAllRespond())
 	// The operators of one site often cannot reach the other, whose nodes the leader vouches for.
 	if r.Members > len(r.Nodes) && len(r.sites()) < 2 {
-		r.Warn("addresses", "the cluster has %d members, but only %s %s queried", r.Members,
-			text.Count(len(r.Nodes), "address"), text.Plural(len(r.Nodes), "was", "were"))
+		r.Warn(fewAddresses, r.Members, text.Count(len(r.Nodes), "address"), text.Plural(len(r.Nodes), "was", "were"))
 	}
 }
 
@@ -130,65 +115,60 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	}
 	if healthy, ok := s.Value("lockstep_members_healthy"); ok {
 		if members := s.Sum("lockstep_members"); healthy < members {
-			r.Warn("unheard", "%s is in contact with only %.0f of %.0f members", name, healthy, members)
+			r.Warn(unheard, name, whole(healthy), whole(members))
 		}
 	}
 	if lease, ok := s.Value("lockstep_lease_remaining_seconds"); ok && n.Health.CanServeCrypto &&
 		!n.Health.CutOff && lease < s.Sum("lockstep_revocation_bound_seconds")/2 {
-		r.Warn("no_lease", "%s stops serving requests in %.0f s: it cannot reach the leader", name, lease)
+		r.Warn(leaseEnding, name, whole(lease))
 	}
 	s.Each("lockstep_audit_sink_healthy", func(m *dto.Metric) {
 		if Number(m) == 0 {
-			r.Warn("audit_sink", "%s: the audit sink %s is not accepting records", name, Label(m, "sink"))
+			r.Warn(auditSink, name, Label(m, "sink"))
 		}
 	})
 	s.Each("lockstep_audit_missed_records_total", func(m *dto.Metric) {
-		if missed := Number(m); missed > 0 {
-			r.Warn("audit_missed", "%s: the audit sink %s has missed %s since the node was started", name,
-				Label(m, "sink"), countOf(missed, "record"))
-			if Summarize(s).Sinks == 1 {
-				r.replaceLastAdvice("audit_lost")
-			}
+		if missed := Number(m); missed > 0 && Summarize(s).Sinks == 1 {
+			r.Warn(auditLost, name, Label(m, "sink"), countOf(missed, "record"))
+		} else if missed > 0 {
+			r.Warn(auditMissed, name, Label(m, "sink"), countOf(missed, "record"))
 		}
 	})
 	s.Each("lockstep_audit_sink_trouble", func(m *dto.Metric) {
 		if sink := Label(m, "sink"); Number(m) == 1 && s.Sum("lockstep_audit_sink_healthy", "sink", sink) == 1 {
-			r.Warn("audit_files", "%s: files of the audit sink %s cannot be synced, rotated, compressed or removed", name, sink)
+			r.Warn(auditFiles, name, sink)
 		}
 	})
 	s.Each("lockstep_disk_free_bytes", func(m *dto.Metric) {
 		free, dir := Number(m), Label(m, "directory")
 		if size := s.Sum("lockstep_disk_size_bytes", "directory", dir); LowSpace(free, size) {
-			r.Warn("space", "%s: only %.1f GB of space is free for the %s directory", name, free/1e9, dir)
+			r.Warn(space, name, Tenths(free/1e9), dir)
 		}
 	})
 	s.Each("lockstep_disk_remaining_seconds", func(m *dto.Metric) {
 		if days := Number(m) / day.Seconds(); days < diskProblemDays {
-			r.Warn("space", "%s: the disk of the %s directory will be full in %.1f days at the current rate",
-				name, Label(m, "directory"), days)
+			r.Warn(spaceEnding, name, Label(m, "directory"), Tenths(days))
 		}
 	})
 	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
 		left := time.Unix(int64(Number(m)), 0).Sub(now)
 		// A node that warns of one expiring certificate warns of all of them.
 		if left < certificateProblem && !hasWarning(n.Health, wire.WarningCertificateExpiry) {
-			r.Warn("certificate", "%s: the %s certificate expires in %s", name, Label(m, "certificate"),
-				countOf(left.Hours()/24, "day"))
+			r.Warn(certificate, name, Label(m, "certificate"), countOf(left.Hours()/24, "day"))
 		}
 	})
 	s.Each("lockstep_scheduler_overdue_seconds", func(m *dto.Metric) {
 		if late := time.Duration(Number(m)) * time.Second; late > time.Hour && n.Health.Leader {
-			r.Warn("overdue", "%s is overdue by %s", Label(m, "event"), late)
+			r.Warn(overdue, Label(m, "event"), late)
 		}
 	})
 	s.Each("lockstep_key_pending_deletion_last_request_timestamp_seconds", func(m *dto.Metric) {
 		if ago := now.Sub(time.Unix(int64(Number(m)), 0)); ago < time.Hour {
-			r.Warn("deletion", "key %s is pending deletion but was requested on %s %s ago", Label(m, "key_id"), name,
-				countOf(ago.Minutes(), "minute"))
+			r.Warn(deletion, Label(m, "key_id"), name, countOf(ago.Minutes(), "minute"))
 		}
 	})
 	if broken := s.Sum("lockstep_unreadable_records"); broken > 0 {
-		r.Warn("unreadable", "%s: %s cannot be decrypted", name, countOf(broken, "record"))
+		r.Warn(unreadable, name, countOf(broken, "record"))
 	}
 	r.OldKeys = max(r.OldKeys, int(s.Sum("lockstep_old_key_records")))
 	if r.Keys == nil {
@@ -215,24 +195,29 @@ func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 		r.nameUnreachable(m)
 		switch {
 		case m.Voter && m.Replica && m.Site == "": // A switchover or failover gives votes to the replicas of a site.
-			r.Warn("voting_replica", "%s is configured as a replica, but still votes", m.Name)
+			r.Warn(votingReplica, m.Name)
 		case m.Voter, m.Replica, m.Standby:
 		case m.Demoted:
-			r.Warn("no_vote", "%s has no vote: an operator demoted it", m.Name)
+			r.Warn(noVote, m.Name)
 		default:
-			r.Warn("joining", "%s has no vote yet", m.Name)
+			r.Warn(joining, m.Name)
 		}
 	}
 	b := FaultTolerance(members, "")
-	// A site that is cut off cannot tell whether the voters still take changes.
-	if b.MayFail <= 0 && (r.Sites == nil || r.Sites.Leader != "") {
-		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
-		if b.MayFail < 0 { // The usual advice is to add nodes, which is impossible without a majority.
-			r.replaceLastAdvice("needed")
-		}
+	switch tolerance := strings.TrimSuffix(b.String(), "."); {
+	case r.Sites != nil && r.Sites.Leader == "": // A site that is cut off cannot tell whether the voters take changes.
+	case b.MayFail < 0:
+		r.Warn(noMajority, tolerance)
+	case b.MayFail == 0:
+		r.Warn(bearing, tolerance)
 	}
 	return &b
 }
 
 // countOf rounds the value of a metric, and adds its noun.
 func countOf(value float64, noun string) string { return text.Count(int64(math.Round(value)), noun) }
+
+func whole(value float64) string { return fmt.Sprintf("%.0f", value) }
+
+// Tenths formats a number with one decimal.
+func Tenths(value float64) string { return fmt.Sprintf("%.1f", value) }

@@ -13,12 +13,12 @@ import (
 func (r *Report) judgeKeyStores(n *Reported) {
 	n.Sample.Each("lockstep_key_store_healthy", func(m *dto.Metric) {
 		if Number(m) == 0 {
-			r.Warn("key_store", "%s: the key store %s fails its health check", n.Health.Name, Label(m, "key_store"))
+			r.Warn(keyStore, n.Health.Name, Label(m, "key_store"))
 		}
 	})
 	if n.Health.Leader { // The state is the same on every node.
 		n.Sample.Each("lockstep_key_store_info", func(m *dto.Metric) {
-			r.Warn("key_store", "the key store %s could not be connected", Label(m, "key_store"))
+			r.Warn(keyStoreFailed, Label(m, "key_store"))
 		}, "state", "FAILED")
 	}
 }
@@ -35,6 +35,5 @@ func (r *Report) judgeUnavailableKeys(s *Sample) {
 			stores = append(stores, Label(m, "key_store"))
 		}
 	})
-	r.Warn("key_store_off", "%s %s unavailable; these key stores are not connected: %s", text.Count(keys, "key"),
-		text.Plural(keys, "is", "are"), strings.Join(stores, ", "))
+	r.Warn(keyStoreOff, text.Count(keys, "key"), text.Plural(keys, "is", "are"), strings.Join(stores, ", "))
 }

@@ -25,12 +25,12 @@ lockstep_keys{key_state="Unavailable"} 2
 	var n Reported
 	n.Health, n.Sample = &wire.HealthAnswer{Name: "a", Leader: true}, sample
 	r.judgeKeyStores(&n)
-	if w := r.Warnings; len(w) != 2 || !strings.Contains(w[0], "dead") || !strings.Contains(w[1], "wrong") {
+	if w := r.texts(); len(w) != 2 || !strings.Contains(w[0], "dead") || !strings.Contains(w[1], "wrong") {
 		t.Errorf("%q", w)
 	}
 	r.judgeMetrics(&n, time.Now())
 	const want = "2 keys are unavailable; these key stores are not connected: off, wrong"
-	if w := r.Warnings; len(w) != 3 || w[2] != want {
+	if w := r.texts(); len(w) != 3 || w[2] != want {
 		t.Errorf("%q", w)
 	}
 }

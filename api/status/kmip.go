@@ -12,22 +12,20 @@ import (
 func (r *Report) judgeKMIP(n *Reported, now time.Time) {
 	n.Sample.Each("lockstep_kmip_client_certificate_expiry_timestamp_seconds", func(m *dto.Metric) {
 		end, account := time.Unix(int64(Number(m)), 0), Label(m, "account")
-		which := "a certificate of the KMIP client " + Label(m, "client") + " of account " + account
+		client, date := Label(m, "client"), end.UTC().Format(time.DateOnly)
 		added, ok := n.Sample.Value("lockstep_kmip_client_certificate_added_timestamp_seconds", "account", account)
-		if ok && needsNotice(added, end, now) {
-			r.warnOnce(kmipNotice, which+" expires on "+end.UTC().Format(time.DateOnly))
-		}
-		if end.Sub(now) < certificateProblem {
-			verb := " expires on "
-			if now.After(end) {
-				verb = " expired on "
-			}
-			r.warnOnce("kmip_client", which+verb+end.UTC().Format(time.DateOnly))
+		switch {
+		case ok && needsNotice(added, end, now):
+			r.warnOnce(kmipNotice.With(client, account, "expires", date))
+		case now.After(end):
+			r.warnOnce(kmipClient.With(client, account, "expired", date))
+		case end.Sub(now) < certificateProblem:
+			r.warnOnce(kmipClient.With(client, account, "expires", date))
 		}
 	})
 	for _, w := range warningsOf(n.Health) {
 		if n.Sample == nil && w.Code == wire.WarningKMIPClientExpiry {
-			r.warnOnce("kmip_client", w.Text)
+			r.warnOnce(toldKMIPClient.With(w.Text))
 		}
 	}
 }

@@ -24,8 +24,8 @@ func TestKMIPClientsAreReportedOnce(t *testing.T) {
 		}
 		r := Report{Nodes: []*Reported{n, n}}
 		r.Judge(now)
-		if len(r.Findings) != min(len(want), 1) || !strings.Contains(fmt.Sprint(r.Findings), want) {
-			t.Errorf("%d days: %v", days, r.Findings)
+		if len(r.rendered()) != min(len(want), 1) || !strings.Contains(fmt.Sprint(r.rendered()), want) {
+			t.Errorf("%d days: %v", days, r.rendered())
 		}
 	}
 }

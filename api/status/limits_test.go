@@ -20,7 +20,7 @@ func TestEveryLimitHasAFinding(t *testing.T) {
 			r := Report{Nodes: []*Reported{n, n}}
 			r.Judge(time.Now())
 			r.JudgeLimits(usage)
-			return r.Findings
+			return r.rendered()
 		}
 		named := judge(kms.LimitUsage{Limit: l.Name, Used: 99, Max: 100, Account: "123"})
 		if l.Code == limits.Silent {
@@ -30,13 +30,13 @@ func TestEveryLimitHasAFinding(t *testing.T) {
 			continue
 		}
 		for _, got := range [][]kms.Finding{named, judge()} {
-			if len(got) != 1 || IsReminder(got[0]) != (l.Code != limits.AccountFull) ||
+			if len(got) != 1 || isReminder(got[0]) != (l.Code != limits.AccountFull) ||
 				l.Code != limits.AccountFull && got[0].Advice != l.Remedy {
 				t.Fatalf("%s: %v", l.Name, got)
 			}
 		}
 		fails := l.Code == limits.AccountFull || l.Items == "renewable tokens" || l.Items == "secret ids"
-		if got := judge(kms.LimitUsage{Limit: l.Name, Used: 10, Max: 10}); IsReminder(got[0]) == fails {
+		if got := judge(kms.LimitUsage{Limit: l.Name, Used: 10, Max: 10}); isReminder(got[0]) == fails {
 			t.Errorf("%s when it is reached: %v", l.Name, got)
 		}
 		if strings.Contains(named[0].Text, "123") == (l.Per == "cluster") {

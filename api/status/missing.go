@@ -11,13 +11,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// replaceLastAdvice replaces the advice of the most recent finding with the advice for the given check. The finding
-// keeps its own check name, because scripts select findings by that name. The names replace {} in the advice.
-func (r *Report) replaceLastAdvice(check string, names ...string) {
-	r.Findings[len(r.Findings)-1].Advice = strings.ReplaceAll(Advice[check], "{}", strings.Join(names, ", "))
-	r.setLastTopic(check)
-}
-
 // census sorts the queried nodes by what they can contribute to a quorum.
 type census struct {
 	silent, empty   []string // addresses that do not respond; names of nodes without data
@@ -56,27 +49,38 @@ func (r *Report) inOwnCluster(h *wire.HealthAnswer) bool {
 		!slices.ContainsFunc(r.Nodes, sameLeader)
 }
 
-// emptyNodeAdvice selects the advice for a node without data. Nothing else may advise a restore or init. Both need
-// proof that no node has data, so a node that does not respond rules them out.
-func (r *Report) emptyNodeAdvice(h *wire.HealthAnswer) string {
+// judgeEmptyNode warns about a node without data. Nothing else may advise a restore or init. Both need proof that no
+// node has data, so a node that does not respond rules them out.
+func (r *Report) judgeEmptyNode(h *wire.HealthAnswer) {
 	some := func(is func(*wire.HealthAnswer) bool) bool {
 		return slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health != nil && is(n.Health) })
 	}
 	switch c := r.census(); {
 	case r.inOwnCluster(h):
-		return "own_cluster"
+		r.Warn(ownCluster, h.Name)
 	case len(c.current) > 0:
-		return "not_joined"
+		r.Warn(notJoined, h.Name)
 	case r.mayBeRebuilt(h):
-		return "site_empty"
+		r.Warn(siteEmpty, h.Name)
 	case len(c.empty) < len(r.Nodes) || !some(InEmptyCluster):
-		return "not_initialized"
+		r.Warn(notInitialized, h.Name)
 	case some(func(h *wire.HealthAnswer) bool { return h.Backup != nil && h.Backup.Found > 0 }):
-		return "not_restored"
+		r.Warn(notRestored, h.Name, r.backupDestination())
 	case h.Site != "" && !r.hasSeveralSites():
-		return "site_alone"
+		r.Warn(siteAlone, h.Name)
+	default:
+		r.Warn(allEmpty, h.Name)
 	}
-	return "all_empty"
+}
+
+// backupDestination returns the argument for a restore.
+func (r *Report) backupDestination() string {
+	for _, n := range r.Nodes {
+		if h := n.Health; h != nil && h.Backup != nil && h.Backup.Destination != "" {
+			return text.ShellWord(h.Backup.Destination)
+		}
+	}
+	return "FILE"
 }
 
 // hasLeader reports whether any node that responded knows of a leader.
@@ -101,27 +105,20 @@ func (r *Report) judgeUnreachable(n *Reported) {
 	if r.isAway(n.Addr) { // A Watch has names for addresses.
 		return
 	}
-	r.Warn("unreachable", "%s is not responding: %s", n.Addr, n.Error)
-	says := func(words string) bool { return strings.Contains(n.Error, words) }
-	// If other nodes respond, a proxy may merely report that this one is down.
-	proxyFails := says("Forbidden") || says("Proxy Authentication") || says("proxyconnect") ||
-		len(r.census().silent) == len(r.Nodes)
 
-	switch u, err := url.Parse(n.Addr); {
-	case says("certificate has expired"):
-		r.replaceLastAdvice("certificate")
-		r.setLastTopic("expired")
-	case err == nil && (says("certificate is valid for") || says("any IP SANs") || says("not valid for any names")):
-		r.replaceLastAdvice("wrong_host", u.Hostname())
-	case says("signed by unknown authority"):
-		r.replaceLastAdvice("unknown_ca")
-	case says("NO_PROXY") && proxyFails:
-		r.replaceLastAdvice("proxy")
-	case !r.hasLeader(), r.mostNodesUnreachable(), r.mayMissSite():
-		r.replaceLastAdvice("needed")
-		if c := r.census(); c.members > 0 && len(c.current) >= c.members { // Every member has responded.
-			r.setLastTopic("former_address")
-		}
+	c := r.census()
+	u, err := url.Parse(n.Addr)
+	switch k := connectionKind(n.Error, len(c.silent) < len(r.Nodes)); {
+	case k == wrongHost && err == nil:
+		r.Warn(wrongHost, n.Addr, n.Error, u.Hostname())
+	case k != nil && k != wrongHost:
+		r.Warn(k, n.Addr, n.Error)
+	case r.hasLeader() && !r.mostNodesUnreachable() && !r.mayMissSite():
+		r.Warn(unreachable, n.Addr, n.Error)
+	case c.members > 0 && len(c.current) >= c.members:
+		r.Warn(formerAddress, n.Addr, n.Error)
+	default:
+		r.Warn(needed, n.Addr, n.Error)
 	}
 }
 
@@ -137,25 +134,23 @@ func (r *Report) judgeLeaderless() {
 
 // WarnLeaderless warns that no leader is known.
 func (r *Report) WarnLeaderless() {
-	r.Warn("no_leader", "no reachable node knows of a leader: %s", "the majority may be lost")
 	switch c := r.census(); {
 	case r.HasSites():
-		r.replaceLastAdvice("site_no_leader")
+		r.Warn(siteNoLeader)
 	case c.voters > 0 && 2*(c.members-len(c.current)) < c.voters:
-		r.replaceLastAdvice("disconnected")
+		r.Warn(disconnected)
 	case c.voters > 0 && 2*(len(c.empty)-(c.members-c.voters)) >= c.voters:
-		r.replaceLastAdvice("emptied", c.empty...)
+		r.Warn(emptied, strings.Join(c.empty, ", "))
 	default:
-		r.replaceLastAdvice("no_leader", cmp.Or(strings.Join(c.silent, ", "), "the other nodes"))
+		r.Warn(noLeader, cmp.Or(strings.Join(c.silent, ", "), "the other nodes"))
 	}
 }
 
 // nameUnreachable puts a member's name into the advice for its address.
 func (r *Report) nameUnreachable(m kms.Member) {
 	for i, f := range r.Findings {
-		addr, _, _ := strings.Cut(f.Text, " ")
-		if r.topic(f) == "unreachable" && (addr == m.APIAddr || addr == m.Name) {
-			r.Findings[i].Advice = strings.NewReplacer("the node", m.Name, "NAME", m.Name).Replace(f.Advice)
+		if f.Kind == unreachable && (f.Subject == m.APIAddr || f.Subject == m.Name) {
+			r.Findings[i] = memberUnreachable.With(f.Subject, f.Args["error"], m.Name)
 		}
 	}
 }
@@ -202,13 +197,10 @@ func (r *Report) adviseFormerMembers(members []kms.Member) {
 		return
 	}
 
-	advice := strings.ReplaceAll(Advice["no_member"], "{}", text.ShellWord(strings.Join(addrs, ",")))
+	cause := noMember.With("", text.ShellWord(cmp.Or(r.Profile, "PROFILE")), text.ShellWord(strings.Join(addrs, ",")))
 	for i, f := range r.Findings {
-		subject, _, _ := strings.Cut(strings.Replace(f.Text, ": ", " ", 1), " ")
-		silent := slices.Contains([]string{"unreachable", "needed", "former_address"}, r.topic(f))
-		if silent || slices.Contains(removed, subject) {
-			r.Findings[i].Advice = advice
-			r.setTopic(f, "no_member")
+		if f.is(unreachable, needed, formerAddress) || f.Subject != "" && slices.Contains(removed, f.Subject) {
+			r.Findings[i].attribute(cause)
 		}
 	}
 }
@@ -223,9 +215,9 @@ func (r *Report) JudgeUnasked(members []kms.Member) {
 		switch {
 		case r.Asked(m), r.isAway(m.Name):
 		case !m.Healthy:
-			r.Warn("unwell", "%s is unhealthy: %s", m.Name, cmp.Or(m.Reason, "no leader reports its status"))
+			r.Warn(unwell, m.Name, cmp.Or(m.Reason, "no leader reports its status"))
 		case m.Sealed:
-			r.Warn("sealed", "%s is sealed", m.Name)
+			r.Warn(sealed, m.Name)
 		}
 	}
 }

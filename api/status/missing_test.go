@@ -48,15 +48,15 @@ func TestAdviceForMissingNodes(t *testing.T) {
 		"no answer": {nil, "refused", "keep their data", "remove"},
 		"expired":   {led, expired, "cert renew", "remove"},
 	} {
-		got := fmt.Sprint(judgeWithFailingNode(tt.health, tt.failure).Findings)
+		got := fmt.Sprint(judgeWithFailingNode(tt.health, tt.failure).rendered())
 		if !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {
 			t.Errorf("%s: want %q and not %q in %s", name, tt.want, tt.not, got)
 		}
 	}
 	r, members := &Report{}, voters("a", "b")
 	members[1].Healthy = false
-	if r.JudgeMembers(members); checks(r.Findings) != "bearing" || strings.Contains(r.Findings[0].Advice, "allow") {
-		t.Errorf("without a majority: %v", r.Findings)
+	if r.JudgeMembers(members); checks(r.rendered()) != "bearing" || strings.Contains(r.rendered()[0].Advice, "allow") {
+		t.Errorf("without a majority: %v", r.rendered())
 	}
 }
 
@@ -64,8 +64,8 @@ func TestUnaskedMembers(t *testing.T) {
 	r := judgeWithFailingNode(&wire.HealthAnswer{Name: "a", Initialized: true, Leader: true, Sealed: true}, "refused")
 	members := voters("a", "b", "c", "d", "e")
 	members[0].Sealed, members[1].Healthy, members[2].Healthy, members[3].Sealed = true, false, false, true
-	if r.JudgeUnasked(members); checks(r.Findings) != "sealed unreachable unwell sealed" {
-		t.Errorf("%v", r.Findings)
+	if r.JudgeUnasked(members); checks(r.rendered()) != "sealed unreachable unwell sealed" {
+		t.Errorf("%v", r.rendered())
 	}
 }
 
@@ -75,7 +75,7 @@ func TestNoRemovalIsAdvisedWhileMostNodesAreSilent(t *testing.T) {
 	r := &Report{Nodes: []*Reported{
 		{Node: Node{Health: leader}}, {Node: Node{Error: "refused"}}, {Node: Node{Error: "refused"}}}}
 	r.Judge(time.Unix(1, 0))
-	if got := fmt.Sprint(r.Findings); strings.Contains(got, "remove") || !strings.Contains(got, "keep their data") {
+	if got := fmt.Sprint(r.rendered()); strings.Contains(got, "remove") || !strings.Contains(got, "keep their data") {
 		t.Error(got)
 	}
 }
@@ -88,8 +88,8 @@ func TestAdviceForACertificateThatANodeWarnsOf(t *testing.T) {
 	} {
 		r := &Report{Nodes: []*Reported{{Node: Node{Health: &wire.HealthAnswer{Leader: true, Warning: warning}}}}}
 		r.Judge(time.Unix(1, 0))
-		if checks(r.Findings) != "told" || strings.Contains(r.Findings[0].Advice, "cert renew") != renew {
-			t.Errorf("%s: %v", warning, r.Findings)
+		if checks(r.rendered()) != "told" || strings.Contains(r.rendered()[0].Advice, "cert renew") != renew {
+			t.Errorf("%s: %v", warning, r.rendered())
 		}
 	}
 }

@@ -13,20 +13,12 @@ import (
 
 // A notice is a reminder that precedes a problem, for operators who look only now and then.
 const (
-	diskNotice        = "space_notice"
-	certificateNotice = "certificate_notice"
-	kmipNotice        = "kmip_client_notice"
-
 	diskNoticeDays      = 30
 	diskProblemDays     = 7
 	certificateReminder = 90 * day
 	certificateProblem  = 30 * day
 	longValidity        = 367 * day // more than a leap year with a backdated start
 )
-
-func isNotice(f kms.Finding) bool {
-	return f.Check == diskNotice || f.Check == certificateNotice || f.Check == kmipNotice
-}
 
 // needsNotice is false for short-lived certificates, which a program usually renews shortly before they expire.
 func needsNotice(unixStart float64, end, now time.Time) bool {
@@ -41,16 +33,14 @@ func (r *Report) judgeNotices(n *Reported, now time.Time) {
 		days, dir := Number(m)/day.Seconds(), Label(m, "directory")
 		reported := s.Sum("lockstep_disk_remaining_seconds", "directory", dir) < diskProblemDays*day.Seconds()
 		if days <= diskNoticeDays && !reported {
-			r.Warn(diskNotice, "%s: the disk of the %s directory will be full in about %s", name, dir,
-				countOf(days, "day"))
+			r.Warn(spaceNotice, name, dir, countOf(days, "day"))
 		}
 	})
 	s.Each("lockstep_certificate_not_before_timestamp_seconds", func(m *dto.Metric) {
 		which := Label(m, "certificate")
 		end := time.Unix(int64(s.Sum("lockstep_certificate_not_after_timestamp_seconds", "certificate", which)), 0)
 		if needsNotice(Number(m), end, now) {
-			r.Warn(certificateNotice, "%s: the %s certificate expires on %s", name, which,
-				end.UTC().Format(time.DateOnly))
+			r.Warn(certificateNotice, name, which, end.UTC().Format(time.DateOnly))
 		}
 	})
 }
@@ -78,7 +68,8 @@ func GrowthGaps(unchecked []string) []string {
 // the caller could not read. They are all reminders, so that a script without a metrics token keeps its exit status.
 // It also takes the faults that make a restart dangerous, for the nodes that were not queried. Call it after Judge.
 func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
-	r.collectBackupAhead(a)
+	all := collected(a)
+	r.collectBackupAhead(all)
 	before := Report{Nodes: r.Nodes}
 	before.SkipNodes((*Reported).gap)
 	r.Unchecked = slices.DeleteFunc(r.Unchecked, func(s string) bool { return slices.Contains(before.Unchecked, s) })
@@ -98,17 +89,10 @@ func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
 	if len(GrowthGaps(r.Unchecked)) == 0 {
 		r.Unchecked = append(r.Unchecked, GrowthGaps(a.Unchecked)...)
 	}
-	for _, f := range a.Findings {
-		if f.Check == "space" {
-			f.Check = diskNotice
-		} else if f.Advice == Advice["certificate"] { // Its check may be "told".
-			f.Check = certificateNotice
-		}
-
-		node, _, _ := strings.Cut(f.Text, ": ")
-		dangerous := f.Check == peerNetwork || f.Check == dataDirMissing
-		if (isNotice(f) && !measured[node]) || (dangerous && r.nodeNamed(node) == nil) {
-			r.warnOnce(f.Check, f.Text)
+	for _, f := range all {
+		if (f.is(spaceNotice, certificateNotice, kmipNotice) && !measured[f.Subject]) ||
+			(f.is(peerNetwork, dataDirMissing) && r.nodeNamed(f.Subject) == nil) {
+			r.warnOnce(f)
 		}
 	}
 }

@@ -69,8 +69,8 @@ func TestNotices(t *testing.T) {
 				r.Judge(now)
 				r.JudgeCollected(console)
 				fails := days <= tt.problem && (readable != nil || h.Warnings != nil)
-				got := r.Findings
-				if len(got) != len(console.Findings)-1 || len(got) > 0 && IsReminder(got[0]) == fails {
+				got := r.rendered()
+				if len(got) != len(console.Findings)-1 || len(got) > 0 && isReminder(got[0]) == fails {
 					t.Fatalf("%s, %d days, token %v: %v", name, days, readable != nil, got)
 				}
 				if readable == nil && (len(r.Unchecked) != 1 || strings.Contains(r.Unchecked[0], "disks")) {
@@ -86,7 +86,7 @@ func TestAnAuditGapIsAReminderOnceTheSinkWorks(t *testing.T) {
 		got := findingsOf(warnedOf(), gauges(t, map[string]float64{"audit_missed_records_total": 3,
 			"audit_sink_healthy": float64(healthy)}))
 		if said := fmt.Sprint(got); !strings.Contains(said, "no other sink") ||
-			checks(slices.DeleteFunc(got, IsReminder)) != want {
+			checks(slices.DeleteFunc(got, isReminder)) != want {
 			t.Error(said)
 		}
 	}

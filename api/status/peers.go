@@ -8,13 +8,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The check for nodes that cannot connect to each other, and its finer topics.
-const (
-	peerNetwork       = "peer_network"
-	isolated          = "isolated" // One of the two also has no leader.
-	sealedAndIsolated = "sealed_isolated"
-)
-
 // UnreachablePeers returns the members to which a node cannot connect. h may be nil.
 func UnreachablePeers(h *wire.HealthAnswer) []wire.UnreachablePeer {
 	if h == nil || h.UnreachablePeers == nil {
@@ -52,18 +45,19 @@ func (r *Report) judgePeers(members []kms.Member) {
 }
 
 func (r *Report) warnUnreachablePeer(from *wire.HealthAnswer, p wire.UnreachablePeer, to ...*wire.HealthAnswer) {
-	text := from.Name + ": " + DescribeUnreachable(p)
-	if slices.Contains(r.Warnings, text) {
-		return
-	}
-	r.Warn(peerNetwork, "%s", text)
-
+	k := peerNetwork
 	for _, h := range append(to, from) {
-		if h.LeaderName == "" {
-			r.setLastTopic(isolated)
-			r.topics[h.Name+" is sealed"] = sealedAndIsolated // Shares cannot help it yet.
+		if h.LeaderName != "" {
+			continue
+		}
+		k = isolated
+		for i, f := range r.Findings {
+			if f.Kind == sealed && f.Subject == h.Name {
+				r.Findings[i].Kind = sealedAndIsolated
+			}
 		}
 	}
+	r.warnOnce(k.With(from.Name, DescribeUnreachable(p)))
 }
 
 // nodeNamed returns the node of that name if it has responded, and otherwise nil.
@@ -79,9 +73,6 @@ func (r *Report) nodeNamed(name string) *Reported {
 func sitesAreApart(a, b *wire.HealthAnswer) bool {
 	return a.Site != b.Site && (isCutOff(a) || isCutOff(b))
 }
-
-// noPeers is the check of the reminder for the first node of a cluster that has grown.
-const noPeers = "no_peers"
 
 // peersGap names the nodes of earlier releases, which check neither their connections nor their data directory.
 func (n *Reported) peersGap() (subject, reason string) {

@@ -35,9 +35,9 @@ func TestUnreachablePeers(t *testing.T) {
 			r.JudgeMembers(row.members)
 		}
 
-		causes := r.Causes(r.Findings)
-		if got := strings.Contains(strings.Join(r.Warnings, "\n"), fault); got != row.found {
-			t.Errorf("%s: got %q, want the fault to be named: %t", name, r.Warnings, row.found)
+		causes := steps(r.Findings)
+		if got := strings.Contains(strings.Join(r.texts(), "\n"), fault); got != row.found {
+			t.Errorf("%s: got %q, want the fault to be named: %t", name, r.texts(), row.found)
 		} else if row.found && causes[0].Text != fault {
 			t.Errorf("%s: got the next step %q, want %q", name, causes[0].Text, fault)
 		}
@@ -55,7 +55,7 @@ func TestBackupComesFirstWithoutADataDirectory(t *testing.T) {
 	r.Nodes[0].Health.Warnings = &[]wire.NodeWarning{{Code: wire.WarningDataDirMissing, Text: "gone"}}
 	r.Judge(time.Unix(1, 0))
 
-	if next := r.Causes(r.Findings)[0]; IsReminder(next) || !strings.Contains(next.Advice, "snapshot save") {
+	if next := steps(r.Findings)[0]; isReminder(next) || !strings.Contains(next.Advice, "snapshot save") {
 		t.Errorf("got the next step %+v, want a problem that advises a backup", next)
 	}
 }
@@ -63,9 +63,9 @@ func TestBackupComesFirstWithoutADataDirectory(t *testing.T) {
 func TestCollectedStatusShowsWhatMakesARestartDangerous(t *testing.T) {
 	r := clusterOf("up", nil)
 	r.JudgeCollected(&kms.ClusterStatusAnswer{Findings: []kms.Finding{
-		{Check: peerNetwork, Text: "b: cannot connect"}, {Check: dataDirMissing, Text: "c: gone"}}})
+		{Check: peerNetwork.Check, Text: "b: cannot connect"}, {Check: dataDirMissing.Check, Text: "c: gone"}}})
 
-	if len(r.Findings) != 2 {
-		t.Errorf("got %q, want the faults of both nodes that were not queried", r.Warnings)
+	if len(r.rendered()) != 2 {
+		t.Errorf("got %q, want the faults of both nodes that were not queried", r.texts())
 	}
 }

@@ -27,9 +27,8 @@ type Report struct {
 	Members int            `json:"members,omitempty"`       // number of members, from the metrics
 	Keys    map[string]int `json:"keys_by_state,omitempty"` // from the metrics of an unsealed node
 	// OldKeys is the number of records that still have to be re-encrypted after a rekey.
-	OldKeys  int           `json:"old_key_records,omitempty"`
-	Warnings []string      `json:"warnings"`
-	Findings []kms.Finding `json:"-"` // the warnings together with their advice
+	OldKeys  int       `json:"old_key_records,omitempty"`
+	Findings []Finding `json:"warnings"` // JSON has their texts.
 	// Unchecked describes each check that could not be run, and why.
 	Unchecked []string `json:"unchecked,omitempty"`
 
@@ -44,8 +43,10 @@ type Report struct {
 	// Sites is nil without sites, or if they could not be listed. Set it before calling Judge.
 	Sites *kms.SitesAnswer `json:"sites,omitempty"`
 
-	topics  map[string]string // by a finding's text; see topic
-	unasked bool              // whether JudgeUnasked found a member that was not queried
+	// Profile is the name of the profile in use, for advice. It may be empty.
+	Profile string `json:"-"`
+
+	unasked bool // whether JudgeUnasked found a member that was not queried
 }
 
 // Node holds the status that a node reports to unauthenticated callers.

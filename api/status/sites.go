@@ -89,7 +89,7 @@ func (r *Report) judgeCutOff() {
 		names[h.Site], left[h.Site] = append(names[h.Site], h.Name), min(left[h.Site], h.ServesForSeconds)
 	}
 	for _, site := range order {
-		r.Warn("cut_off", "%s at site %s %s for another %s", strings.Join(names[site], ", "), site,
+		r.Warn(cutOff, strings.Join(names[site], ", "), site,
 			text.Plural(len(names[site]), "is cut off, and serves", "are cut off, and serve"), Span(left[site]))
 	}
 }
@@ -112,35 +112,30 @@ func (r *Report) JudgeSites(now time.Time) {
 		r.judgeUnmerged(s)
 	}
 	if names := r.Sites.Unplaced; len(names) > 0 {
-		r.Warn("unplaced", "%s %s no site", strings.Join(names, ", "), text.Plural(len(names), "has", "have"))
+		r.Warn(unplaced, strings.Join(names, ", "), text.Plural(len(names), "has", "have"))
 	}
 	if r.Sites.Switching {
-		r.Warn("switching", "the voter roles are still being transferred after %s", "a switchover or failover")
+		r.Warn(switching)
 	}
 }
 
 func (r *Report) judgeSite(s kms.Site, now time.Time) {
 	if len(s.Unfenced) > 0 {
-		r.Warn("unfenced", "%s%s may not know of the failover, and may still serve",
-			strings.Join(s.Unfenced, ", "), sitename.At(s.Name))
+		r.Warn(unfenced, strings.Join(s.Unfenced, ", "), sitename.At(s.Name))
 	}
 	switch {
 	case len(s.LeftBehind) > 0:
-		r.Warn("left_behind", "a failover left %s%s behind", strings.Join(s.LeftBehind, ", "), sitename.At(s.Name))
-		r.adviseRejoin(s.Name)
+		r.Warn(leftBehind, strings.Join(s.LeftBehind, ", "), sitename.At(s.Name), sitename.Rejoin(s.Name))
 	case r.Sites.Leader == "": // Only a leader knows how the sites are.
 	case len(s.Nodes) == 0 && len(s.Unmerged) > 0 && s.ServesUntil == nil: // Only its unmerged changes remain.
 	case s.Away && s.ServesUntil != nil && s.ServesUntil.After(now):
-		r.Warn("site_away", "site %s is unreachable (lag: %s), and may serve for another %s", s.Name, Behind(s),
-			Span(s.ServesUntil.Sub(now).Seconds()))
+		r.Warn(siteAwayServes, s.Name, Behind(s), Span(s.ServesUntil.Sub(now).Seconds()))
 	case s.Away:
-		r.Warn("site_away", "site %s is unreachable (lag: %s)", s.Name, Behind(s))
+		r.Warn(siteAway, s.Name, Behind(s))
 	case s.PastBound > 0:
-		r.Warn("site_behind", "site %s has been behind for longer than its revocation bound, so %s %s not serve",
-			s.Name,
-			text.Count(s.PastBound, "node"), text.Plural(s.PastBound, "does", "do"))
+		r.Warn(sitePastBound, s.Name, text.Count(s.PastBound, "node"), text.Plural(s.PastBound, "does", "do"))
 	case s.BehindEntries > maxLagEntries || s.BehindSeconds > maxSiteLagSeconds:
-		r.Warn("site_behind", "site %s is behind: %s", s.Name, Behind(s))
+		r.Warn(siteBehind, s.Name, Behind(s))
 	}
 }
 

@@ -60,8 +60,8 @@ func TestFindingsAboutSites(t *testing.T) {
 			r.Nodes = append(r.Nodes, &Reported{Node: Node{Health: h}})
 		}
 		r.Judge(now)
-		got := fmt.Sprint(r.Findings)
-		if checks(r.Findings) != tt.checks || !strings.Contains(got, tt.want) {
+		got := fmt.Sprint(r.rendered())
+		if checks(r.rendered()) != tt.checks || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: want %q and %q in %s", name, tt.checks, tt.want, got)
 		}
 		for _, harmful := range []string{"operator remove", "operator recover", "operator init"} {
@@ -74,16 +74,16 @@ func TestFindingsAboutSites(t *testing.T) {
 
 func TestASiteThatIsCutOffDoesNotJudgeTheVoters(t *testing.T) {
 	r := &Report{Sites: &kms.SitesAnswer{}}
-	if r.JudgeMembers([]kms.Member{{Name: "x", Site: "a", Voter: true}}); len(r.Findings) > 0 {
-		t.Error(r.Findings)
+	if r.JudgeMembers([]kms.Member{{Name: "x", Site: "a", Voter: true}}); len(r.rendered()) > 0 {
+		t.Error(r.rendered())
 	}
 }
 
 func TestVotesAfterASwitchoverAreNoProblem(t *testing.T) {
 	r, members := &Report{}, voters("x", "y", "z")
 	members[0].Replica, members[0].Site = true, "b"
-	if r.JudgeMembers(append(members, kms.Member{Name: "w", Site: "a", Standby: true})); len(r.Findings) > 0 {
-		t.Error(r.Findings)
+	if r.JudgeMembers(append(members, kms.Member{Name: "w", Site: "a", Standby: true})); len(r.rendered()) > 0 {
+		t.Error(r.rendered())
 	}
 }
 
@@ -99,8 +99,8 @@ func TestSiteThatDoesNotServeDoesNotFollow(t *testing.T) {
 		"past its bound": {Up: 3, PastBound: 3}, "follows": {Up: 3, PastBound: 1}} {
 		r := &Report{Sites: &kms.SitesAnswer{Leader: "x", Sites: []kms.Site{s}}}
 		r.JudgeSites(time.Now())
-		if got := SiteState(r.Sites, s); got != want || len(r.Findings) != min(s.PastBound, 1) {
-			t.Errorf("%+v is %q: %v", s, got, r.Findings)
+		if got := SiteState(r.Sites, s); got != want || len(r.rendered()) != min(s.PastBound, 1) {
+			t.Errorf("%+v is %q: %v", s, got, r.rendered())
 		}
 	}
 }

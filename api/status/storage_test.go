@@ -35,7 +35,7 @@ func TestFullAccountsAndShortMemory(t *testing.T) {
 		r := Report{Nodes: []*Reported{n, n}}
 		r.Judge(time.Now())
 		checks := ""
-		for _, f := range r.Findings {
+		for _, f := range r.rendered() {
 			checks += f.Check + " "
 			if !strings.Contains(f.Text, tt.says) || !strings.Contains(f.Advice, "raise") {
 				t.Errorf("%+v: %+v", tt, f)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
@@ -29,7 +30,6 @@ func (r *Report) judgeSuperseded() {
 	if len(old) == 0 {
 		return
 	}
-	r.Warn("superseded", "%s %s left behind, and may serve an outdated copy; the cluster continues with %s",
-		strings.Join(old, ", "), text.Plural(len(old), "was", "were"), strings.Join(current, ", "))
-	r.adviseRejoin(r.anySite())
+	r.Warn(superseded, strings.Join(old, ", "), text.Plural(len(old), "was", "were"), strings.Join(current, ", "),
+		sitename.Rejoin(r.anySite()))
 }

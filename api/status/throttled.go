@@ -6,9 +6,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// throttled is the check of the reminder that a node has lately refused many requests with status 429.
-const throttled = "throttled"
-
 // The reminder needs both a count and a share, so that neither a quiet node nor a busy one gets it for a few refusals.
 const (
 	throttledMinutes = 5
@@ -25,17 +22,17 @@ func (r *Report) judgeThrottling(node string, minutes map[int64]*callCounts, now
 	}
 
 	if sum.Throttled >= max(throttledCount, throttledShare*sum.All) {
-		r.Warn(throttled, "%s has throttled %.0f of %.0f requests (%.0f%%) in the last %d minutes", node,
-			sum.Throttled, sum.All, 100*sum.Throttled/sum.All, throttledMinutes)
+		r.Warn(throttled, node, whole(sum.Throttled), whole(sum.All), whole(100*sum.Throttled/sum.All),
+			throttledMinutes)
 	}
 }
 
 // CollectThrottling takes the reminders about throttled requests from the cluster status. A node's metrics cannot tell
 // whether its refusals are recent.
 func (r *Report) CollectThrottling(a *kms.ClusterStatusAnswer) {
-	for _, f := range a.Findings {
-		if f.Check == throttled {
-			r.warnOnce(throttled, f.Text)
+	for _, f := range collected(a) {
+		if f.is(throttled) {
+			r.warnOnce(f)
 		}
 	}
 }

@@ -50,9 +50,9 @@ lockstep_requests_total{door="vault",outcome="throttled"} %d
 		var r Report
 		r.CollectThrottling(w.Judge(voters("a"), nil, [][]byte{report}))
 		got := ""
-		for _, f := range r.Findings {
+		for _, f := range r.rendered() {
 			got += f.Text
-			if !IsReminder(f) {
+			if !isReminder(f) {
 				t.Errorf("%s: %q is not a reminder", step.name, f.Text)
 			}
 		}

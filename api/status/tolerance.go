@@ -56,7 +56,7 @@ func (b Tolerance) String() string {
 func (r *Report) JudgeVoters(members []kms.Member) {
 	voters := r.countVoters(members)
 	if risk := kms.FewVotersRisk(voters); risk != "" {
-		r.Warn("bearing", "the cluster cannot tolerate a node failure: %s", risk)
+		r.Warn(fewVoters, risk)
 	}
 }
 

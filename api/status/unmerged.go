@@ -13,11 +13,11 @@ import (
 // may long have been replaced or removed.
 func (r *Report) judgeUnmerged(s kms.Site) {
 	if len(s.Unmerged) > 0 {
-		r.Warn("unmerged", "%s may have keys and revocations that are not merged yet, from %s",
-			sitename.Or(s.Name, "old data directories"), strings.Join(s.Unmerged, ", "))
-		r.adviseRejoin(s.Name)
+		r.Warn(Unmerged, owner(s), strings.Join(s.Unmerged, ", "), sitename.Rejoin(s.Name))
 	}
 }
+
+func owner(s kms.Site) string { return sitename.Or(s.Name, "old data directories") }
 
 // JudgeReplaced corrects the advice for unmerged nodes that are known to have no saved state, because empty nodes have
 // replaced them. A plain rejoin would find nothing to merge.
@@ -29,18 +29,17 @@ func (r *Report) JudgeReplaced(copies []ceremony.NodeCopies) {
 	}
 	for _, s := range r.sites() {
 		for i, f := range r.Findings {
-			if f.Advice == ForSite(Advice["unmerged"], s.Name) && !slices.ContainsFunc(s.Unmerged, mayHaveState) {
-				names := strings.Join(s.Unmerged, " --give-up ")
-				r.Findings[i].Advice = ForSite(strings.Replace(Advice["replaced"], "NAME", names, 1), s.Name)
+			if f.Kind == Unmerged && f.Args["owner"] == owner(s) && !slices.ContainsFunc(s.Unmerged, mayHaveState) {
+				r.Findings[i] = replaced.With(owner(s), f.Args["nodes"], sitename.Rejoin(s.Name),
+					"--give-up "+strings.Join(s.Unmerged, " --give-up "))
 			}
 		}
 	}
 }
 
-// adviseRejoin applies ForSite to the most recent finding.
-func (r *Report) adviseRejoin(site string) {
-	f := &r.Findings[len(r.Findings)-1]
-	f.Advice = ForSite(f.Advice, site)
+// RejoinAdvice says what to do with the nodes that a failover left behind at a site.
+func RejoinAdvice(site string) string {
+	return strings.Replace(rejoinThem, "{rejoin}", sitename.Rejoin(site), 1)
 }
 
 // anySite returns what stands for an unknown site in advice.

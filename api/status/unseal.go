@@ -16,20 +16,18 @@ func (r *Report) judgeUnseal(addr string, h *wire.HealthAnswer) {
 	switch h.AutoUnseal {
 	case ceremony.AutoUnsealFailing:
 		if h.AutoUnsealStopped {
-			r.Warn("unseal_stopped", "%s cannot unseal automatically: a login to its HSM failed, and is not retried",
-				h.Name)
+			r.Warn(unsealStopped, h.Name)
 			return
 		}
-		r.Warn("unseal_fails", "%s cannot unseal automatically: its provider is failing", h.Name)
+		r.Warn(unsealFails, h.Name)
 	case ceremony.AutoUnsealCycle:
-		r.Warn("unseal_cycle", "%s is unsealed by another cluster, which is in turn unsealed by this one: if both go "+
-			"down, both stay sealed", h.Name)
+		r.Warn(unsealCycle, h.Name)
 	case ceremony.AutoUnsealMissing:
-		r.Warn("unseal_key", "%s cannot unseal automatically: the cluster has no key for its provider", h.Name)
+		flag := ""
 		if strings.Contains(addr, "://") { // The command acts on the first address only.
-			f := &r.Findings[len(r.Findings)-1]
-			f.Advice = strings.TrimSuffix(f.Advice, "'") + " --addr " + addr + "'"
+			flag = " --addr " + addr
 		}
+		r.Warn(unsealKey, h.Name, flag)
 	}
 }
 
@@ -40,10 +38,9 @@ func (r *Report) JudgeUnsealKeys(keys []ceremony.AutoUnsealKey, members []kms.Me
 		switch scheme, node, _ := strings.Cut(k.Name, ":"); {
 		case scheme != "tpm" && scheme != "peer":
 		case !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == node }):
-			r.Warn("unseal_left", "the auto-unseal key %s belongs to a node that is not a member", k.Name)
+			r.Warn(unsealLeft, k.Name)
 		case scheme == "tpm" && slices.ContainsFunc(keys, func(o ceremony.AutoUnsealKey) bool { return o.Name == "peer:"+node }):
-			r.Warn("unseal_left", "%s uses peer unseal, but the auto-unseal key %s can decrypt its disk "+
-				"without a peer", node, k.Name)
+			r.Warn(unsealTPM, node, k.Name)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -28,7 +29,7 @@ func warnedOf(codes ...wire.WarningCode) *wire.HealthAnswer {
 func findingsOf(h *wire.HealthAnswer, s *Sample) []kms.Finding {
 	r := Report{Nodes: []*Reported{{Node: Node{Health: h}, Sample: s}}}
 	r.Judge(time.Unix(1, 0))
-	return r.Findings
+	return r.rendered()
 }
 
 func TestEveryWarningCodeIsKnownAndDocumented(t *testing.T) {
@@ -44,23 +45,26 @@ func TestEveryWarningCodeIsKnownAndDocumented(t *testing.T) {
 			t.Errorf("docs/reference/warnings.md lacks %s", match[1])
 		}
 	}
-	if !slices.Equal(declared, knownWarnings) {
-		t.Errorf("knownWarnings is %v, want %v", knownWarnings, declared)
+	slices.Sort(declared)
+	if got := knownWarnings(); !slices.Equal(declared, got) {
+		t.Errorf("warningKinds has %v, want %v", got, declared)
 	}
 }
 
+func knownWarnings() []wire.WarningCode { return slices.Sorted(maps.Keys(warningKinds))[1:] }
+
 func TestCodeDecidesTheAdvice(t *testing.T) {
-	for code, advice := range map[wire.WarningCode]string{
-		wire.WarningMemoryLow: "memory", wire.WarningAccountFull: "account_full", wire.WarningTLSReload: "told",
-		wire.WarningRegionMissing:    "region_missing",
-		wire.WarningAuditDegraded:    "told",
-		wire.WarningKMIPClientExpiry: "kmip_client", wire.WarningCertificateExpiry: "certificate", "future": "told",
+	for code, k := range map[wire.WarningCode]*Kind{
+		wire.WarningMemoryLow: memoryFull, wire.WarningAccountFull: accountFull, wire.WarningTLSReload: told,
+		wire.WarningRegionMissing:    regionMissing,
+		wire.WarningAuditDegraded:    told,
+		wire.WarningKMIPClientExpiry: kmipClient, wire.WarningCertificateExpiry: certificate, "future": told,
 	} {
 		for _, text := range []string{"reworded", phrase.MemoryLow, phrase.CertificateExpired} {
 			h := warnedOf(code)
 			h.Warning = text
 			(*h.Warnings)[0].Text = text
-			if got := findingsOf(h, nil); len(got) != 1 || got[0].Advice != Advice[advice] {
+			if got := findingsOf(h, nil); len(got) != 1 || got[0].Advice != k.Advice {
 				t.Errorf("%s with the text %q: %v", code, text, got)
 			}
 		}
@@ -74,14 +78,14 @@ lockstep_certificate_not_after_timestamp_seconds{certificate="api"} 86400
 	if err != nil {
 		t.Fatal(err)
 	}
-	codes := append([]wire.WarningCode{"future"}, knownWarnings...)
+	codes := append([]wire.WarningCode{"future"}, knownWarnings()...)
 	for _, first := range codes {
 		for _, second := range codes {
 			if got := findingsOf(warnedOf(first, second), nil); first != second && len(got) != 2 {
 				t.Errorf("%s and %s: %v", first, second, got)
 			}
 		}
-		if got := fmt.Sprint(findingsOf(warnedOf(first), expiring)); strings.Count(got, Advice["certificate"]) != 1 {
+		if got := fmt.Sprint(findingsOf(warnedOf(first), expiring)); strings.Count(got, certificate.Advice) != 1 {
 			t.Errorf("%s and an expiring certificate in the metrics: %s", first, got)
 		}
 	}
@@ -92,8 +96,8 @@ func TestUnknownCodeOfANodeLeftBehindIsShown(t *testing.T) {
 	h.Epoch = 1
 	r := Report{Nodes: []*Reported{{Node: Node{Health: h}}, {Node: Node{Health: &wire.HealthAnswer{Epoch: 2}}}}}
 	r.Judge(time.Unix(1, 0))
-	if !r.Nodes[0].LeftBehind || !slices.Contains(r.Warnings, "a: problem 0 (future)") {
-		t.Errorf("left behind: %v, warnings: %q", r.Nodes[0].LeftBehind, r.Warnings)
+	if !r.Nodes[0].LeftBehind || !slices.Contains(r.texts(), "a: problem 0 (future)") {
+		t.Errorf("left behind: %v, warnings: %q", r.Nodes[0].LeftBehind, r.texts())
 	}
 }
 
@@ -102,8 +106,8 @@ func TestWarningsOfOlderNodes(t *testing.T) {
 	got := findingsOf(&wire.HealthAnswer{Name: "a", Warning: receiving + "; the api certificate has expired on " +
 		"2026-12-01; some keys cannot be reached; this node is short of memory: it stores nothing new; " +
 		"an account is full or nearly so; a KMIP client's certificate is no longer valid"}, nil)
-	want := []string{"told", "certificate", "told", "memory", "account_full", "kmip_client"}
-	if !slices.EqualFunc(got, want, func(f kms.Finding, advice string) bool { return f.Advice == Advice[advice] }) ||
+	want := []*Kind{told, certificate, told, memoryFull, accountFull, kmipClient}
+	if !slices.EqualFunc(got, want, func(f kms.Finding, k *Kind) bool { return f.Advice == k.Advice }) ||
 		got[0].Text != "a: "+receiving {
 		t.Error(got)
 	}
@@ -118,14 +122,14 @@ func TestCodesSurviveANodeReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := fmt.Sprint(w.Judge(voters("a"), nil, [][]byte{report}).Findings)
-	if !strings.Contains(got, Advice["memory"]) || !strings.Contains(got, "problem 1 (future)") {
+	if !strings.Contains(got, memoryFull.Advice) || !strings.Contains(got, "problem 1 (future)") {
 		t.Error(got)
 	}
 }
 
 func TestReminderIsReportedOnce(t *testing.T) {
 	got := findingsOf(warnedOf(wire.WarningOpenItems, wire.WarningOpenItems, wire.WarningTLSReload), nil)
-	if len(got) != 2 || !IsReminder(got[0]) || got[0].Advice == "" || IsReminder(got[1]) {
+	if len(got) != 2 || !isReminder(got[0]) || got[0].Advice == "" || isReminder(got[1]) {
 		t.Error(got)
 	}
 }

@@ -71,7 +71,7 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 			byName[own.Health.Name] = own
 		}
 	}
-	r, a := &Report{Findings: []kms.Finding{}}, &kms.ClusterStatusAnswer{Minutes: lastHour(byName, now)}
+	r, a := new(Report), &kms.ClusterStatusAnswer{Minutes: lastHour(byName, now)}
 	if sites != nil && len(sites.Sites) > 0 {
 		r.Sites = sites
 	}
@@ -118,8 +118,8 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 		judged[i] = n.Member
 	}
 	a.MayFail = r.JudgeMembers(judged).MayFail
-	a.Serves, a.Writes, a.Findings, a.Keys, a.Level, a.Backup = r.Serves, r.Writes, r.Findings, r.Keys, r.Level, r.Backup
-	a.Approvals = r.Approvals
+	a.Serves, a.Writes, a.Keys, a.Level, a.Backup = r.Serves, r.Writes, r.Keys, r.Level, r.Backup
+	a.Findings, a.Approvals = Render(r.Findings), r.Approvals
 	a.Unchecked = r.Unchecked
 	return a
 }

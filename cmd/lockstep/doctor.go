@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,9 +16,6 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
-	"github.com/lockstep-kms/lockstep/internal/awsenv"
-	"github.com/lockstep-kms/lockstep/internal/text"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/offline"
@@ -59,20 +55,12 @@ change the exit status.`,
 			if err != nil {
 				return err
 			}
-			if production {
-				d.Findings, d.Checklist = append(d.Findings, d.Checklist...), []kms.Finding{}
-			} else {
-				d.Recommended = nil
-			}
-			a.nameProfile(d)
-			if causes := d.Causes(); len(causes) > 0 {
-				d.NextStep = &causes[0]
-			}
+			d.Conclude(production)
 			if err := a.Print(d, func(w io.Writer) { printDiagnosis(w, d) }); err != nil {
 				return err
 			}
 			if len(d.Findings) > 0 {
-				return a.countProblems(*d)
+				return a.countProblems(d)
 			}
 			if production && d.Incomplete {
 				return fmt.Errorf("checks that could not be run: %d", len(d.Hidden))
@@ -90,32 +78,18 @@ change the exit status.`,
 		"GetClusterStatus", "ListApprovals", "DestructionStatus"))
 }
 
-// nameProfile puts the name of the profile in use into the advice.
-func (a commands) nameProfile(d *statuscmd.Diagnosis) {
-	for i, f := range d.Findings {
-		if !strings.Contains(f.Advice, status.SetProfile) {
-			continue
-		}
-
-		if name, _, _ := a.Profile(); name != "" {
-			d.Findings[i].Advice = strings.Replace(f.Advice, "PROFILE", text.ShellWord(name), 1)
-		}
-	}
-}
-
 // countProblems counts what was printed: the findings in JSON, and otherwise the causes.
-func (a commands) countProblems(d statuscmd.Diagnosis) error {
+func (a commands) countProblems(d *statuscmd.Diagnosis) error {
 	if a.WantsJSON() {
 		return fmt.Errorf("problems found: %d", len(d.Findings))
 	}
-
-	d.Reminders = nil // They are no problems.
-	return fmt.Errorf("problems found: %d", len(d.Causes()))
+	return fmt.Errorf("problems found: %d", d.Causes)
 }
 
 func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (*statuscmd.Diagnosis, error) {
-	d := &statuscmd.Diagnosis{Findings: []kms.Finding{}, Checklist: []kms.Finding{},
-		Hidden: []string{"the running cluster, and the contents of encrypted records: run 'lockstep doctor'"}}
+	r := new(status.Report)
+	r.Skip("the running cluster, and the contents of encrypted records", "run 'lockstep doctor'")
+	d := &statuscmd.Diagnosis{Report: r}
 	switch {
 	case dir != "" && configFile != "":
 		return nil, cli.UsageErrorf("--config already specifies the data directory: omit --data-dir")
@@ -124,63 +98,49 @@ func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (
 		if err != nil {
 			return nil, err
 		}
-		return d, errors.Join(checkDataDir(d, cfg.DataDir), checkConfiguredFiles(d, cfg))
+		return d, errors.Join(checkDataDir(r, cfg.DataDir), checkConfiguredFiles(r, cfg))
 	case dir != "":
-		d.Hidden = append(d.Hidden, "configuration, certificates and audit files: use --config instead of --data-dir")
-		return d, checkDataDir(d, dir)
+		r.Skip("configuration, certificates and audit files", "use --config instead of --data-dir")
+		return d, checkDataDir(r, dir)
 	}
 	return statuscmd.Diagnose(ctx, a.App, token)
 }
 
-func addFinding(d *statuscmd.Diagnosis, check, text string) {
-	d.Findings = append(d.Findings, kms.Finding{Check: check, Text: text, Advice: status.Advice[check]})
-}
-
 // checkDataDir checks the data directory of a stopped node.
-func checkDataDir(d *statuscmd.Diagnosis, dir string) error {
-	r, err := offline.Fsck(dir)
+func checkDataDir(r *status.Report, dir string) error {
+	found, err := offline.Fsck(dir)
 	if err != nil {
 		return err
 	}
-	for _, p := range r.Problems {
-		d.Findings = append(d.Findings, kms.Finding{Check: "data", Text: p, Advice: offline.DamageAdvice})
+	for _, p := range found.Problems {
+		r.Warn(status.DataDamaged, p, offline.DamageAdvice)
 	}
-	if r.LeftBehind { // Only a reminder, because the directory does not record whether it has been merged.
-		const check = "directory_left_behind"
-		d.Reminders = append(d.Reminders, kms.Finding{Check: check, Advice: status.Advice[check],
-			Text: "the cluster continued without this data directory after a failover, recovery or restore"})
+	if found.LeftBehind {
+		r.Warn(status.DirectoryLeftBehind)
 	}
 	free, size, err := offline.Space(dir)
 	if err == nil && status.LowSpace(float64(free), float64(size)) {
-		addFinding(d, "space", fmt.Sprintf("only %.1f GB of space is free for the data directory", float64(free)/1e9))
+		r.Warn(status.DataSpace, status.Tenths(float64(free)/1e9))
 	}
 	return err
 }
 
 // checkConfiguredFiles checks the certificates and the audit trail that a stopped node's configuration refers to.
-func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg config.Node) error {
+func checkConfiguredFiles(r *status.Report, cfg config.Node) error {
 	warnings, err := server.Check(cfg)
 	if err != nil {
 		warnings = append(warnings, err.Error())
 	}
-	for _, text := range warnings {
-		if strings.Contains(text, awsenv.ProfileIgnored) { // The destination in use may be the intended one.
-			d.Reminders = append(d.Reminders, kms.Finding{Check: "config", Text: text, Advice: status.Advice["config"]})
-		} else if strings.Contains(text, "certificate") {
-			addFinding(d, "certificate", text)
-		} else {
-			addFinding(d, "config", text)
-		}
-	}
+	r.JudgeConfig(warnings)
 	if len(cfg.Audit.Sinks) > 0 {
-		d.Hidden = append(d.Hidden, "the copies in audit.sinks: run 'lockstep audit verify' on each")
+		r.Skip("the copies in audit.sinks", "run 'lockstep audit verify' on each")
 	}
 	if cfg.Audit.File == "" {
 		return nil
 	}
 	damage, err := auditcmd.FindDamage(audit.PathInUse(cfg.Audit.File, cfg.Name))
 	for _, text := range damage {
-		addFinding(d, "audit_damage", text)
+		r.Warn(status.AuditDamage, text)
 	}
 	return err
 }
@@ -195,10 +155,8 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	default:
 		fmt.Fprintln(w, "No action is needed.")
 	}
-	causes := d.Causes()
-	isReminder := func(f kms.Finding) bool { return status.IsReminder(f) || slices.Contains(d.Reminders, f) }
-	for i, f := range causes {
-		if i > 0 && isReminder(f) && !isReminder(causes[i-1]) { // countProblems leaves these out.
+	for i, f := range d.Steps {
+		if i > 0 && f.Reminder && !d.Steps[i-1].Reminder { // countProblems leaves these out.
 			fmt.Fprintln(w, "Reminders:")
 		}
 		if i == 0 {

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -62,14 +61,6 @@ func TestDoctorAndStatusGiveNoticeWithoutAToken(t *testing.T) {
 			!strings.Contains(out, "not checked: node-2: disk growth") {
 			t.Errorf("%s: %d: %s", command, code, out)
 		}
-	}
-}
-
-func TestDoctorAdvisesAMergeBeforeARelease(t *testing.T) {
-	d := statuscmd.Diagnosis{Findings: []kms.Finding{{Check: "backup_held"}},
-		Reminders: []kms.Finding{{Check: status.BackupAhead}}}
-	if got := d.Causes(); len(got) != 2 || got[0].Check != status.BackupAhead {
-		t.Error(got)
 	}
 }
 

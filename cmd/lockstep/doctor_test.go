@@ -2,7 +2,7 @@ package main
 
 import (
 	"encoding/json"
-	"maps"
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -23,7 +23,12 @@ var quoted = regexp.MustCompile(`'lockstep ([^']+)'`)
 
 // Every command that the doctor advises exists and accepts the given flags and arguments.
 func TestAdviceCanBeTyped(t *testing.T) {
-	seen, all := 0, maps.Clone(status.Advice)
+	seen, all := 0, map[string]string{}
+	for i, k := range status.Kinds {
+		f := k.With()
+		f.Args = map[string]string{"rejoin": "lockstep operator site rejoin SITE", "give_up": "--give-up a", "addr_flag": ""}
+		all[fmt.Sprint(k.Check, " ", i)] = f.Advice() + status.Steps([]status.Finding{f})[0].Advice
+	}
 	for _, end := range operatorcmd.DestructionAdvice {
 		all["destruction, "+end.What] = end.Advice
 	}
@@ -59,7 +64,7 @@ func TestReasonsHaveAdvice(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n\n")
 	reasons := regexp.MustCompile("(?m)^\\| `(\\w+)` \\|").FindAllStringSubmatch(table, -1)
 	for _, r := range reasons {
-		if status.Advice[r[1]] == "" {
+		if status.ReasonAdvice(r[1]) == "" {
 			t.Errorf("%s has no advice", r[1])
 		}
 	}

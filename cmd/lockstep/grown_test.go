@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
@@ -63,10 +64,11 @@ func TestDoctorOnlyRemindsOfAnIgnoredAWSProfile(t *testing.T) {
 		t.Setenv(name, "")
 	}
 
-	d := new(statuscmd.Diagnosis)
+	d := &statuscmd.Diagnosis{Report: new(status.Report)}
 	cfg := checkedConfig(t, "prod/a")
 	cfg.Audit.File = ""
-	mustSucceed(t, checkConfiguredFiles(d, cfg))
+	mustSucceed(t, checkConfiguredFiles(d.Report, cfg))
+	d.Conclude(false)
 	if strings.Contains(fmt.Sprint(d.Findings), "AWS_REGION") ||
 		!strings.Contains(fmt.Sprint(d.Reminders), "AWS_REGION") {
 		t.Errorf("got the problems %v and the reminders %v, want a reminder", d.Findings, d.Reminders)

@@ -21,6 +21,10 @@ const (
 // RecoveryMemory begins the limit_reminder about memory.
 const RecoveryMemory = "the data has outgrown the memory for a recovery"
 
+// RenewCertificate is the advice that marks a finding about a certificate, whatever its check.
+const RenewCertificate = "renew the certificate, even if it has expired, and replace the file: " +
+	"'lockstep cert renew FILE --ca DIR'"
+
 // Parts of health warnings, which had no codes before release 5. The first four must begin their warning.
 const (
 	CutOff              = "this node is cut off"

@@ -36,7 +36,7 @@ func printOldKeys(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 		printAwaitedNodes(w, d)
 	}
 	if d.Overdue {
-		cli.Row(w, "WARNING", cli.Advice(w, status.DiscardOverdue+": "+status.Advice["discard_overdue"]))
+		cli.Row(w, "WARNING", cli.Advice(w, status.DiscardOverdue.Text+": "+status.DiscardOverdue.Advice))
 	}
 }
 

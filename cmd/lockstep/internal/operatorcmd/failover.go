@@ -279,10 +279,10 @@ func (f *failoverCommand) printDrill(w io.Writer, a *ceremony.FailoverAnswer) {
 
 func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
 	next := []string{"repeat the revocations that may be missing"}
-	rejoin := status.RejoinAdvice
+	rejoin := status.RejoinAdvice("SITE")
 	if a.Site == sitename.None {
 		fmt.Fprint(w, "The surviving nodes have taken over.\n\n")
-		rejoin = status.ForSite(rejoin, a.Site)
+		rejoin = status.RejoinAdvice(a.Site)
 	} else {
 		fmt.Fprintf(w, "Site %s has taken over.\n\n", a.Site)
 		next = append(next, "if acknowledge_sites is 2 and only this site is left, new keys and secrets are refused "+

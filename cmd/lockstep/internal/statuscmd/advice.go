@@ -1,7 +1,6 @@
 package statuscmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -15,7 +14,7 @@ import (
 
 // Diagnosis is the result of checking a cluster for problems.
 type Diagnosis struct {
-	// NextStep is the first of Causes, or nil.
+	// NextStep is the first of Steps, or nil.
 	NextStep *kms.Finding      `json:"next_step,omitempty"`
 	Findings []kms.Finding     `json:"findings"`
 	Bearing  *status.Tolerance `json:"bearing,omitempty"` // nil if the caller may not list the members
@@ -34,30 +33,32 @@ type Diagnosis struct {
 	// Connections has the client connections of each node that reports them.
 	Connections map[string]*kms.ConnectionUsage `json:"connections,omitempty"`
 
-	report *status.Report // nil for a stopped node
+	// Report has the findings, from which Conclude fills the other fields.
+	Report *status.Report `json:"-"`
+	Steps  []status.Step  `json:"-"`
+	// Causes counts the steps that the problems alone need.
+	Causes int `json:"-"`
 }
 
-// Causes returns one finding for each cause, the most urgent first and the reminders last. A backup that is ahead
-// ranks among the problems, because it must be merged before held deletions are released.
-func (d *Diagnosis) Causes() []kms.Finding {
-	r := cmp.Or(d.report, new(status.Report))
-	urgent, later := slices.Clone(d.Findings), []kms.Finding{}
-	for _, f := range d.Reminders {
-		if f.Check == status.BackupAhead {
-			urgent = append(urgent, f)
-		} else {
-			later = append(later, f)
-		}
+// Conclude renders the findings. For production, the checklist counts among the problems.
+func (d *Diagnosis) Conclude(production bool) {
+	r := d.Report
+	problems, checklist := r.Of(status.Problem), r.Of(status.Checklist)
+	if production {
+		problems, checklist = append(problems, checklist...), nil
+		d.Recommended = status.Render(r.Of(status.Recommended))
 	}
-	return append(r.Causes(urgent), r.Causes(later)...)
+	d.Findings, d.Checklist = status.Render(problems), status.Render(checklist)
+	d.Reminders = status.Render(r.Of(status.Reminder))
+	d.Hidden = append([]string{}, r.Unchecked...)
+
+	d.Causes = len(status.Steps(problems))
+	if d.Steps = status.Steps(append(problems, r.Of(status.Reminder)...)); len(d.Steps) > 0 {
+		d.NextStep = &d.Steps[0].Finding
+	}
 }
 
 const maxOpenItemsNamed = 5
-
-func (d *Diagnosis) setFindings(all []kms.Finding) {
-	d.Findings = slices.DeleteFunc(append([]kms.Finding{}, all...), status.IsReminder)
-	d.Reminders = slices.DeleteFunc(slices.Clone(all), func(f kms.Finding) bool { return !status.IsReminder(f) })
-}
 
 // Diagnose checks the cluster for problems. Like the status command, it queries every address from the command line. It
 // also fetches the list of members from one node, and runs the checks that need the caller's credentials.
@@ -67,7 +68,8 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if err != nil {
 		return nil, err
 	}
-	d := &doctor{Diagnosis: Diagnosis{report: r}}
+	r.Profile, _, _ = a.Profile()
+	d := &doctor{Diagnosis: Diagnosis{Report: r}}
 	if hidden := c.addSites(ctx, r); hidden != "" {
 		r.Unchecked = append(r.Unchecked, hidden)
 		d.Incomplete = true
@@ -85,15 +87,17 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		return nil, err
 	}
 	blocked = d.runChecks(ctx, blocked)
-	d.Checklist = append(missedChecks(r, d.members), d.Checklist...)
-	d.Recommended = append(d.Recommended, localBackups(r)...)
+	judgeChecklist(r, d.members)
+	if d.rootKeyUse != "" {
+		r.Warn(status.RootKey, d.rootKeyUse)
+	}
+	judgeLocalBackups(r)
 	if l := r.Level; l == nil {
 		r.Skip("the upgrade level", "no node reports it")
 	} else if l.Held && l.Next != 0 {
-		r.Warn("level", "the upgrade to level %d is on hold, so its features are unavailable", l.Next)
+		r.Warn(status.LevelHeld, l.Next)
 	}
-	d.Hidden = append([]string{}, r.Unchecked...)
-	if d.setFindings(r.Findings); len(d.Reminders) > 0 && blocked == nil {
+	if len(r.Of(status.Reminder)) > 0 && blocked == nil {
 		// The items only illustrate a reminder, so a failure leaves nothing unchecked.
 		if page, err := d.client.ListOpenItems(ctx, &ceremony.ListOpenItemsRequest{}); err == nil {
 			d.OpenItems = page.Items[:min(len(page.Items), maxOpenItemsNamed)]

@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/internal/text"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -18,7 +17,7 @@ import (
 const approvalsLevel = 5
 
 func judgeApprovals(ctx context.Context, d *doctor) error {
-	if l := d.report.Level; d.report.Approvals != nil || l != nil && l.Taken < approvalsLevel {
+	if l := d.Report.Level; d.Report.Approvals != nil || l != nil && l.Taken < approvalsLevel {
 		return nil
 	}
 	// The metrics do not distinguish approvals that are off from those that cannot be read.
@@ -27,9 +26,7 @@ func judgeApprovals(ctx context.Context, d *doctor) error {
 		return err
 	}
 	if !list.Enabled {
-		d.Recommended = append(d.Recommended, kms.Finding{Check: "approvals_off",
-			Text:   "approvals are off, so one stolen credential can destroy keys and secrets",
-			Advice: "require two-person approval: see 'lockstep approval enable --help'"})
+		d.Report.Warn(status.ApprovalsOff)
 		return nil
 	}
 	s, err := d.clusterStatus(ctx)
@@ -39,7 +36,7 @@ func judgeApprovals(ctx context.Context, d *doctor) error {
 	if s.Approvals == nil {
 		return errors.New("no node reports the approval status; run 'lockstep approval list'")
 	}
-	d.report.JudgeApprovals(s.Approvals)
+	d.Report.JudgeApprovals(s.Approvals)
 	return nil
 }
 
@@ -50,7 +47,7 @@ const maxMountsNamed = 5
 
 // judgeRetention names the mounts in which one credential can destroy values although approvals are on.
 func judgeRetention(ctx context.Context, d *doctor) error {
-	if d.report.Approvals == nil {
+	if d.Report.Approvals == nil {
 		return nil
 	}
 	list, err := d.client.ListApprovals(ctx, &ceremony.ListApprovalsRequest{Exceptions: true})
@@ -73,8 +70,7 @@ func judgeRetention(ctx context.Context, d *doctor) error {
 		mounts = append(mounts[:maxMountsNamed], text.Count(more, "more mount"))
 	}
 	if len(mounts) > 0 {
-		d.report.Warn(status.UnapprovedRetention, "anyone who can write a secret can destroy its earlier values "+
-			"without approval in %s", strings.Join(mounts, ", "))
+		d.Report.Warn(status.UnapprovedRetention, strings.Join(mounts, ", "))
 	}
 	if list.Exceptions.Count > len(list.Exceptions.Items) {
 		return errors.New("there are too many exceptions to list")

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/status"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -28,9 +27,9 @@ func formatBackup(b *ceremony.BackupAnswer, unknown bool, now time.Time) string 
 	return fmt.Sprintf("%s (%s ago), %s", b.Made.Format(time.RFC3339), age, status.Size(b.Bytes))
 }
 
-// localBackups names the nodes that back up to their own disk. That is only a recommendation, because another program
-// may copy the backups elsewhere.
-func localBackups(r *status.Report) []kms.Finding {
+// judgeLocalBackups names the nodes that back up to their own disk. That is only a recommendation, because another
+// program may copy the backups elsewhere.
+func judgeLocalBackups(r *status.Report) {
 	var names []string
 	for _, n := range r.Nodes {
 		if h := n.Health; h != nil && h.Backup != nil && h.Backup.Local {
@@ -38,11 +37,7 @@ func localBackups(r *status.Report) []kms.Finding {
 		}
 	}
 
-	if names == nil {
-		return nil
+	if names != nil {
+		r.Warn(status.LocalBackups, strings.Join(names, ", "))
 	}
-	return []kms.Finding{{Check: "backup_local",
-		Text: strings.Join(names, ", ") + ": backups go to the node's own disk, and would be lost with it",
-		Advice: "mount the backup share, and create the directory (backup.to) on it for the node's user. " +
-			"Or use a bucket, or copy the backups to another machine"}}
 }

@@ -21,12 +21,13 @@ func TestLocalBackupsAreNamed(t *testing.T) {
 		return &status.Reported{Node: status.Node{Health: &wire.HealthAnswer{Name: name, Backup: b}}}
 	}
 	r := &status.Report{Nodes: []*status.Reported{{}, node("a", nil), node("b", &ceremony.BackupAnswer{})}}
-	if got := localBackups(r); got != nil {
-		t.Errorf("got %v, want no recommendation", got)
+	if judgeLocalBackups(r); r.Findings != nil {
+		t.Errorf("got %q, want no recommendation", texts(r))
 	}
 
 	r.Nodes = append(r.Nodes, node("c", &ceremony.BackupAnswer{Local: true}))
-	if got := localBackups(r); len(got) != 1 || !strings.HasPrefix(got[0].Text, "c: ") {
+	judgeLocalBackups(r)
+	if got := texts(r); len(got) != 1 || !strings.HasPrefix(got[0], "c: ") {
 		t.Errorf("got %v, want one recommendation for c", got)
 	}
 }

@@ -1,7 +1,6 @@
 package statuscmd
 
 import (
-	"fmt"
 	"math"
 	"net"
 	"net/url"
@@ -22,31 +21,25 @@ const (
 
 // nodeChecks are the items of docs/deploy/checklist.md that a node's metrics answer.
 var nodeChecks = []struct {
-	check, metric, text, advice string
-	fails                       func(*status.Sample) bool
+	kind   *status.Kind
+	metric string
+	fails  func(*status.Sample) bool
 }{
-	{"time_sync", "lockstep_clock_offset_seconds",
-		"the clock differs from the other nodes by over 2 s", "enable time synchronization, for example with chrony",
+	{status.TimeSync, "lockstep_clock_offset_seconds",
 		func(s *status.Sample) bool { return math.Abs(s.Sum("lockstep_clock_offset_seconds")) > maxClockOffset }},
-	{"swap", "lockstep_memory_swap_bytes",
-		"keys may be swapped to disk", "turn swap off, or encrypt it",
+	{status.Swap, "lockstep_memory_swap_bytes",
 		func(s *status.Sample) bool { return s.Sum("lockstep_memory_swap_bytes") > 0 }},
-	{"memory_limit", "lockstep_memory_limit_bytes",
-		"there is no memory limit",
-		"set one, such as MemoryMax= in systemd: the node then sheds load instead of being killed",
+	{status.NoMemoryLimit, "lockstep_memory_limit_bytes",
 		func(s *status.Sample) bool {
 			limit, ok := s.Value("lockstep_memory_limit_bytes")
 			return ok && limit == 0
 		}},
-	{"open_files", "process_max_fds",
-		"the open file limit is too low", fmt.Sprintf("allow at least %d (LimitNOFILE=)", minOpenFiles),
+	{status.OpenFiles, "process_max_fds",
 		func(s *status.Sample) bool {
 			limit, ok := s.Value("process_max_fds")
 			return ok && limit < minOpenFiles
 		}},
-	{"audit_copy", "lockstep_audit_sink_healthy",
-		"the audit log goes to files only",
-		"send a copy to another machine with audit.sinks or a log shipper",
+	{status.NoAuditCopy, "lockstep_audit_sink_healthy",
 		func(s *status.Sample) bool {
 			sinks, files := 0, 0
 			s.Each("lockstep_audit_sink_healthy", func(m *dto.Metric) {
@@ -58,17 +51,12 @@ var nodeChecks = []struct {
 		}},
 }
 
-// missedChecks returns the items of the production checklist that the cluster is seen to miss. None of them keeps a
-// cluster from working today, so they are kept apart from the findings.
-func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
-	open := []kms.Finding{}
-	add := func(check, text, advice string) {
-		open = append(open, kms.Finding{Check: check, Text: text, Advice: advice})
-	}
+// judgeChecklist adds the items of the production checklist that the cluster is seen to miss.
+func judgeChecklist(r *status.Report, members []kms.Member) {
 	if members == nil {
 		r.Skip("whether voters share a machine", "the member list is unavailable")
 	} else if names := votersOnOneMachine(members); len(names) > 0 {
-		add("machines", "voters share a machine: "+strings.Join(names, ", "), "run each voter on a separate machine")
+		r.Warn(status.SharedMachine, strings.Join(names, ", "))
 	}
 	for _, c := range nodeChecks {
 		var names []string
@@ -78,12 +66,12 @@ func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 			}
 		}
 		if len(names) > 0 {
-			add(c.check, strings.Join(names, ", ")+": "+c.text, c.advice)
+			r.Warn(c.kind, strings.Join(names, ", "))
 		}
 	}
 	r.SkipNodes(checklistGap)
 	var unscheduled []string
-	var seal *kms.Finding
+	noSpare := false
 	for _, n := range r.Nodes {
 		if n.Health == nil {
 			continue
@@ -92,19 +80,15 @@ func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 			unscheduled = append(unscheduled, n.Health.Name)
 		}
 		if s := n.SealStatus; s != nil && s.Shares > 0 && s.Threshold == s.Shares {
-			seal = &kms.Finding{Check: "spare_shares",
-				Text:   "unsealing needs every key share, so losing one loses all keys",
-				Advice: "create more shares than the threshold: 'lockstep operator rekey --shares 5 --threshold 3'"}
+			noSpare = true
 		}
 	}
 	if len(unscheduled) > 0 {
-		add("backup_schedule", strings.Join(unscheduled, ", ")+": no backups are scheduled",
-			"set backup.schedule and backup.to on every node")
+		r.Warn(status.NoBackupSchedule, strings.Join(unscheduled, ", "))
 	}
-	if seal != nil {
-		open = append(open, *seal)
+	if noSpare {
+		r.Warn(status.NoSpareShares)
 	}
-	return open
 }
 
 // checklistGap returns the items of nodeChecks whose metric a node lacks.
@@ -112,7 +96,7 @@ func checklistGap(n *status.Reported) (subject, reason string) {
 	var missing []string
 	for _, c := range nodeChecks {
 		if _, ok := n.Sample.Value(c.metric); !ok && n.Health != nil {
-			missing = append(missing, strings.ReplaceAll(c.check, "_", " "))
+			missing = append(missing, strings.ReplaceAll(c.kind.Check, "_", " "))
 		}
 	}
 	return strings.Join(missing, ", "), "the metrics for these checklist items are unavailable"

@@ -58,8 +58,10 @@ lockstep_audit_sink_healthy{sink="stdout:"} 1
 		members := []kms.Member{{Voter: true, APIAddr: "https://a:8200"}, {Voter: true, APIAddr: "https://b:8200"},
 			{APIAddr: "https://b:8201"}, {Voter: true, APIAddr: tt.addr}}
 		got := ""
-		for _, f := range missedChecks(&status.Report{Nodes: []*status.Reported{n, {}}}, members) {
-			got += f.Check
+		r := &status.Report{Nodes: []*status.Reported{n, {}}}
+		judgeChecklist(r, members)
+		for _, f := range r.Of(status.Checklist) {
+			got += f.Kind.Check
 		}
 		if got != tt.want || got != "" && !strings.Contains(string(page), "`"+got+"`") {
 			t.Errorf("%+v: the open item is %q, or the page lacks it", tt, got)

@@ -47,6 +47,8 @@ type doctor struct {
 	client  *client.Client
 	members []kms.Member
 
+	rootKeyUse string // the last item of the checklist
+
 	status    *kms.ClusterStatusAnswer
 	statusErr error
 }
@@ -61,7 +63,7 @@ func (d *doctor) clusterStatus(ctx context.Context) (*kms.ClusterStatusAnswer, e
 
 // plain adapts a check that needs only the report and a client.
 func plain(run func(context.Context, *status.Report, *client.Client) error) func(context.Context, *doctor) error {
-	return func(ctx context.Context, d *doctor) error { return run(ctx, d.report, d.client) }
+	return func(ctx context.Context, d *doctor) error { return run(ctx, d.Report, d.client) }
 }
 
 // quorumPatience is how long doctor waits for a response once it has seen that the quorum may be lost.
@@ -71,14 +73,14 @@ var errNoQuorum = errors.New("the cluster is unavailable")
 
 // run runs one check. It returns errNoQuorum if the other checks would fail too.
 func (d *doctor) run(ctx context.Context, check func(context.Context, *doctor) error) error {
-	if d.report.MayLackQuorum() {
+	if d.Report.MayLackQuorum() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, quorumPatience)
 		defer cancel()
 	}
 	err := check(ctx, d)
 	// An empty node's error advises a restore or init, without knowing the other nodes.
-	if kms.CodeOf(err) == kms.CodeNotInitialized || d.report.MayLackQuorum() && cli.IsTransient(err) {
+	if kms.CodeOf(err) == kms.CodeNotInitialized || d.Report.MayLackQuorum() && cli.IsTransient(err) {
 		return errNoQuorum
 	}
 	return err
@@ -103,7 +105,7 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 			blocked = errors.New("no valid credentials")
 		}
 		if err != nil {
-			d.report.Skip(c.name, cli.OneLine(err))
+			d.Report.Skip(c.name, cli.OneLine(err))
 			d.Incomplete = d.Incomplete || !c.optional
 		} else if c.ownAccount {
 			partial = append(partial, c.name)
@@ -113,7 +115,7 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 		return blocked
 	}
 	if all, err := d.client.ListAccounts(ctx, &kms.ListRequest{Limit: 2}); err != nil || len(all.Accounts) > 1 {
-		d.report.Skip(strings.Join(partial, " and ")+" in other accounts", "run doctor as an identity in each account")
+		d.Report.Skip(strings.Join(partial, " and ")+" in other accounts", "run doctor as an identity in each account")
 	}
 	return nil
 }
@@ -121,7 +123,7 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 func judgeCollected(ctx context.Context, d *doctor) error {
 	s, err := d.clusterStatus(ctx)
 	if err == nil {
-		d.report.JudgeCollected(s)
+		d.Report.JudgeCollected(s)
 	}
 	return err
 }
@@ -129,18 +131,18 @@ func judgeCollected(ctx context.Context, d *doctor) error {
 func judgeThrottling(ctx context.Context, d *doctor) error {
 	s, err := d.clusterStatus(ctx)
 	if err == nil {
-		d.report.CollectThrottling(s)
+		d.Report.CollectThrottling(s)
 	}
 	return err
 }
 
 func judgeReplaced(ctx context.Context, d *doctor) error {
-	if !slices.ContainsFunc(d.report.Findings, func(f kms.Finding) bool { return f.Check == "unmerged" }) {
+	if !d.Report.Has(status.Unmerged) {
 		return nil
 	}
 	s, err := d.client.DestructionStatus(ctx, &ceremony.DestructionStatusRequest{})
 	if err == nil {
-		d.report.JudgeReplaced(s.Nodes)
+		d.Report.JudgeReplaced(s.Nodes)
 	}
 	return err
 }
@@ -149,15 +151,15 @@ func judgeMembers(ctx context.Context, d *doctor) error {
 	answer, err := d.client.Members(ctx)
 	if err == nil {
 		d.members = answer.Members
-		d.report.JudgeUnasked(d.members)
-		d.Bearing = d.report.JudgeMembers(d.members)
+		d.Report.JudgeUnasked(d.members)
+		d.Bearing = d.Report.JudgeMembers(d.members)
 	}
 	return err
 }
 
 func judgeUnasked(_ context.Context, d *doctor) error {
 	var names []string
-	for _, m := range slices.DeleteFunc(slices.Clone(d.members), d.report.Asked) {
+	for _, m := range slices.DeleteFunc(slices.Clone(d.members), d.Report.Asked) {
 		names = append(names, m.Name)
 	}
 	if len(names) > 0 {
@@ -169,7 +171,7 @@ func judgeUnasked(_ context.Context, d *doctor) error {
 func judgeUnsealKeys(ctx context.Context, d *doctor) error {
 	added, err := d.client.GetAutoUnseal(ctx)
 	if err == nil {
-		d.report.JudgeUnsealKeys(added.Keys, d.members)
+		d.Report.JudgeUnsealKeys(added.Keys, d.members)
 	}
 	return err
 }
@@ -182,6 +184,6 @@ func judgeLimits(ctx context.Context, d *doctor) error {
 	if len(s.Limits) == 0 {
 		return errors.New("this check requires nodes that run release 5 or later")
 	}
-	d.report.JudgeLimits(s.Limits)
+	d.Report.JudgeLimits(s.Limits)
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 // judgeConnections reads the nodes' metrics, and the cluster status for the nodes whose metrics it may not read.
 func judgeConnections(ctx context.Context, d *doctor) error {
 	d.Connections = map[string]*kms.ConnectionUsage{}
-	for _, n := range d.report.Nodes {
+	for _, n := range d.Report.Nodes {
 		if n.Health != nil {
 			d.Connections[n.Health.Name] = n.Sample.Connections()
 		}
@@ -31,7 +31,7 @@ func judgeConnections(ctx context.Context, d *doctor) error {
 	var unknown []string
 	for _, name := range slices.Sorted(maps.Keys(d.Connections)) {
 		if u := d.Connections[name]; u != nil {
-			d.report.JudgeConnections(name, u)
+			d.Report.JudgeConnections(name, u)
 		} else {
 			unknown = append(unknown, name)
 			delete(d.Connections, name)

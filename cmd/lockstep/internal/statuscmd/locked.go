@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -32,7 +33,7 @@ func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) 
 
 // judgeLockedKeys warns about keys that nobody can manage.
 func judgeLockedKeys(ctx context.Context, d *doctor) error {
-	r := d.report
+	r := d.Report
 	ctx, cancel := context.WithTimeout(ctx, lockedKeysTimeout)
 	defer cancel()
 	all, err := LockedKeys(ctx, d.client)
@@ -42,13 +43,13 @@ func judgeLockedKeys(ctx context.Context, d *doctor) error {
 	tell := func(lock kms.Lock, which string) {
 		switch lock {
 		case kms.LockLater:
-			r.Warn("key_locking", "once a date in the key policy has passed, nobody can manage %s", which)
+			r.Warn(status.KeyLocking, which)
 		case kms.LockConditional:
 			r.Skip("whether anybody has the address, tag or session required to manage "+which,
 				"the key policy has conditions")
 			d.Incomplete = true
 		default:
-			r.Warn("key_locked", "nobody can manage %s", which)
+			r.Warn(status.KeyLocked, which)
 		}
 	}
 	seen := map[kms.Lock]int{}

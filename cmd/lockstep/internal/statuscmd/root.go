@@ -11,21 +11,15 @@ import (
 
 const rootKeyCheck = "use of the root access key"
 
-// judgeRootKey adds an item to the checklist if the root of the caller's account is in daily use. Work on identities
-// does not count, because that is how the root makes its successor.
+// judgeRootKey notes whether the root of the caller's account is in daily use. Work on identities does not count,
+// because that is how the root makes its successor.
 func judgeRootKey(ctx context.Context, d *doctor) error {
-	item := func(text string) {
-		d.Checklist = append(d.Checklist, kms.Finding{Check: "root_key",
-			Text: "the root access key is in use: " + text,
-			Advice: "store it safely, and work as a user: " +
-				"'lockstep user create admin --policy LockstepAdministrator --access-key'"})
-	}
 	who, err := d.client.GetCallerIdentity(ctx)
 	if err != nil {
 		return err
 	}
 	if strings.HasSuffix(who.ARN, ":root") {
-		item("this command uses it")
+		d.rootKeyUse = "this command uses it"
 		return nil
 	}
 	found, err := d.client.LookupEvents(ctx, &kms.LookupEventsRequest{Principal: who.Account, Limit: 200,
@@ -40,12 +34,12 @@ func judgeRootKey(ctx context.Context, d *doctor) error {
 		}
 		op, known := kms.OperationByName(e.EventName)
 		if known && (op.Used || op.Mutates) && op.Resource != kms.ResourceIdentity {
-			item(e.SourceIPAddress + " called " + op.Name + " with it in the last 24 hours")
+			d.rootKeyUse = e.SourceIPAddress + " called " + op.Name + " with it in the last 24 hours"
 			return nil
 		}
 	}
 	if found.SilentNodes > 0 || found.NextMarker != "" {
-		d.report.Skip(rootKeyCheck, "only part of the last 24 hours of the audit log was searched")
+		d.Report.Skip(rootKeyCheck, "only part of the last 24 hours of the audit log was searched")
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func printSiteStatus(w io.Writer, r *status.Report) {
 		r.WarnLeaderless()
 	}
 	for _, f := range r.Findings {
-		fmt.Fprintf(w, "\n! %s\n  %s\n", f.Text, f.Advice)
+		fmt.Fprintf(w, "\n! %s\n  %s\n", f.Text(), f.Advice())
 	}
 }
 

@@ -144,7 +144,7 @@ func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 		}
 		return n
 	})
-	r := &status.Report{Nodes: nodes, Warnings: []string{}}
+	r := &status.Report{Nodes: nodes, Findings: []status.Finding{}}
 	r.MarkLeftBehind()
 	return r, err
 }
@@ -210,10 +210,10 @@ func printReport(w io.Writer, r *status.Report) {
 			h.AppliedIndex, trail, left, h.Version)
 	}
 	AppendSites(w, r.Sites)
-	if len(r.Warnings) > 0 {
+	if len(r.Findings) > 0 {
 		fmt.Fprintln(w)
-		for _, text := range r.Warnings {
-			fmt.Fprintf(w, "! %s\n", text)
+		for _, f := range r.Findings {
+			fmt.Fprintf(w, "! %s\n", f.Text())
 		}
 	}
 	if advice := r.MergeAdvice(); advice != "" {

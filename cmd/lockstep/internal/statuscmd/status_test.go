@@ -82,14 +82,14 @@ func judged(t *testing.T, text string, change func(*status.Node)) *status.Report
 	if change != nil {
 		change(&n.Node)
 	}
-	r := &status.Report{Nodes: []*status.Reported{n}, Warnings: []string{}}
+	r := &status.Report{Nodes: []*status.Reported{n}}
 	r.Judge(testNow)
 	return r
 }
 
 // TestWarnings checks that a healthy cluster has no warnings, and that each problem gives one warning.
 func TestWarnings(t *testing.T) {
-	if r := judged(t, healthyMetrics, nil); len(r.Warnings) > 0 || !r.Serves || !r.Writes || r.Leader != "node-0" ||
+	if r := judged(t, healthyMetrics, nil); len(texts(r)) > 0 || !r.Serves || !r.Writes || r.Leader != "node-0" ||
 		r.Keys["Enabled"] != 5 || r.Keys["Disabled"] != 1 {
 		t.Errorf("%+v", r)
 	}
@@ -137,14 +137,14 @@ func TestWarnings(t *testing.T) {
 		if tt.old != "" && !strings.Contains(healthyMetrics, tt.old) {
 			t.Fatalf("%s: %q is not there", name, tt.old)
 		}
-		for _, f := range r.Findings {
-			if f.Advice == "" || strings.Contains(f.Advice, "{}") {
+		for _, f := range status.Render(r.Findings) {
+			if f.Advice == "" || strings.Contains(f.Advice, "{") {
 				t.Errorf("%s: what is to be done about %q? %q", name, f.Text, f.Advice)
 			}
 		}
-		seen := slices.ContainsFunc(r.Warnings, func(w string) bool { return strings.Contains(w, tt.want) })
-		if extra := map[string]int{"members": 2}[name]; !seen || len(r.Warnings) != max(1, extra) {
-			t.Errorf("%s: %q, want %q", name, r.Warnings, tt.want)
+		seen := slices.ContainsFunc(texts(r), func(w string) bool { return strings.Contains(w, tt.want) })
+		if extra := map[string]int{"members": 2}[name]; !seen || len(texts(r)) != max(1, extra) {
+			t.Errorf("%s: %q, want %q", name, texts(r), tt.want)
 		}
 	}
 }
@@ -178,8 +178,8 @@ func TestWarningsOfManyNodes(t *testing.T) {
 	r.Judge(testNow)
 	want := []string{"node-1 is 1001 entries behind", "more than one node claims to be the leader: node-0, node-1",
 		"the nodes have different versions: v1, v2"}
-	if !slices.Equal(r.Warnings, want) {
-		t.Errorf("%q", r.Warnings)
+	if !slices.Equal(texts(r), want) {
+		t.Errorf("%q", texts(r))
 	}
 }
 
@@ -318,14 +318,14 @@ func TestBears(t *testing.T) {
 	r := &status.Report{}
 	r.JudgeMembers([]kms.Member{member("a", true, true), member("b", false, true), {Name: "c", Demoted: true}})
 	if want := []string{"b has no vote yet", "c has no vote: an operator demoted it",
-		"1 node votes: no node may fail"}; !slices.Equal(r.Warnings, want) ||
-		!strings.HasSuffix(r.Findings[1].Advice, "'lockstep operator promote c'") {
+		"1 node votes: no node may fail"}; !slices.Equal(texts(r), want) ||
+		!strings.HasSuffix(r.Findings[1].Advice(), "'lockstep operator promote c'") {
 		t.Errorf("%+v", r.Findings)
 	}
 	r = &status.Report{}
 	r.JudgeMembers([]kms.Member{member("a", true, true), member("b", true, true), {Name: "c", Replica: true, Voter: true, Healthy: true}, {Name: "d", Replica: true}})
-	if !slices.Equal(r.Warnings, []string{"c is configured as a replica, but still votes"}) ||
-		!strings.Contains(r.Findings[0].Advice, "restart c without") {
+	if !slices.Equal(texts(r), []string{"c is configured as a replica, but still votes"}) ||
+		!strings.Contains(r.Findings[0].Advice(), "restart c without") {
 		t.Errorf("%+v", r.Findings)
 	}
 }
@@ -355,4 +355,11 @@ func FuzzSample(f *testing.F) {
 		n := &status.Reported{Node: healthyNode("node-0"), Metrics: status.Summarize(now), Sample: now}
 		(&status.Report{Nodes: []*status.Reported{n}}).Judge(time.Unix(2, 0))
 	})
+}
+
+func texts(r *status.Report) (all []string) {
+	for _, f := range r.Findings {
+		all = append(all, f.Text())
+	}
+	return all
 }

@@ -23,7 +23,7 @@ const (
 // judgeTrails warns if healthy nodes cannot search their whole audit trail, for example because a rotated file is
 // damaged.
 func judgeTrails(ctx context.Context, d *doctor) error {
-	r, to := d.report, d.client
+	r, to := d.Report, d.client
 	away, gone := 0, 0
 	for _, m := range d.members {
 		if !m.Healthy || m.Sealed {
@@ -49,7 +49,7 @@ func judgeTrails(ctx context.Context, d *doctor) error {
 			return nil
 		}
 	}
-	r.Warn("audit_unreadable", "nodes that cannot read all of their audit files: %d", silent)
+	r.Warn(status.AuditUnreadable, silent)
 	return nil
 }
 
@@ -66,16 +66,15 @@ func judgeRekey(ctx context.Context, r *status.Report, to *client.Client) error 
 		for i, n := range s.Pending.Missing {
 			missing[i] = strconv.Itoa(n)
 		}
-		r.Warn("rekey", "a rekey has been in progress since %s, and nobody has confirmed receipt of share %s",
-			s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
+		r.Warn(status.RekeyUnproved, s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
 	}
 	if err != nil || s.Discard == nil {
 		return err
 	}
 	if s.Discard.Overdue {
-		r.Warn("discard_overdue", "%s", status.DiscardOverdue)
+		r.Warn(status.DiscardOverdue)
 	} else if waiting := s.Discard.WaitingFor; len(waiting) > 0 && time.Since(*s.Discard.DroppedAt) > time.Minute {
-		r.Warn("discard_waiting", "the files of %s may still hold the discarded keyring", strings.Join(waiting, ", "))
+		r.Warn(status.DiscardWaiting, strings.Join(waiting, ", "))
 	}
 	return nil
 }
@@ -106,7 +105,7 @@ func judgeShares(ctx context.Context, r *status.Report, to *client.Client) error
 	case last.IsZero():
 		return errors.New("no record of a submitted share is visible to this identity")
 	case time.Since(last) > year:
-		r.Warn("shares", "nobody has submitted a key share since %s", last.Format(time.DateOnly))
+		r.Warn(status.SharesUnused, last.Format(time.DateOnly))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func judgeTrust(ctx context.Context, r *status.Report, to *client.Client) error 
 		}
 		for _, role := range page.Roles {
 			for _, warning := range policy.OpenTrust(role.AssumeRolePolicyDocument) {
-				r.Warn(status.OpenTrust, "role %s: %s", role.Name, warning)
+				r.Warn(status.OpenTrust, role.Name, warning)
 			}
 		}
 	}
