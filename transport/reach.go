@@ -37,13 +37,17 @@ func (t *Transport) Probe(ctx context.Context, name, addr string) error {
 func describeDialError(err error, prefix string) string {
 	dns, isDNS := errors.AsType[*net.DNSError](err)
 	errno, isErrno := errors.AsType[syscall.Errno](err)
+	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 
 	switch {
 	case isDNS && dns.IsNotFound:
 		return "DNS has no such host"
 	case isDNS:
 		return "the DNS lookup failed"
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
+	case timedOut && errors.As(err, new(handshakeError)):
+		return "TCP connects, but the handshake timed out: the node may be frozen, or the network may drop packets " +
+			"that exceed its MTU"
+	case timedOut:
 		return "timed out"
 	case isErrno:
 		return errno.Error()

@@ -179,11 +179,16 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		return nil, fmt.Errorf("%w: node %s at %s: %w", ErrUnreachable, name, addr, err)
+		return nil, fmt.Errorf("%w: node %s at %s: %w", ErrUnreachable, name, addr, handshakeError{err})
 	}
 	t.dials.Add(1)
 	return s, nil
 }
+
+// handshakeError marks a failure after TCP has connected.
+type handshakeError struct{ error }
+
+func (e handshakeError) Unwrap() error { return e.error }
 
 // dialHandshake performs the dialing side of the handshake; see accept. On error, the caller must close raw.
 func (t *Transport) dialHandshake(ctx context.Context, raw net.Conn, addr string, conf *tls.Config) (*stream, error) {

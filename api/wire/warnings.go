@@ -38,6 +38,7 @@ const (
 	WarningLimitReminder     WarningCode = "limit_reminder"
 	WarningLimitReached      WarningCode = "limit_reached"
 	WarningDataDirMissing    WarningCode = "data_dir_missing"
+	WarningWritesStalled     WarningCode = "writes_stalled"
 )
 
 // IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.

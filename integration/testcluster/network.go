@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // Network carries the connections between nodes inside the test process, and can partition any pair of nodes. It
@@ -15,12 +17,15 @@ type Network struct {
 	mu    sync.Mutex
 	cut   map[[2]string]bool // guarded by mu; keyed by {from, to}
 	conns map[*conn]struct{} // guarded by mu
+
+	mtu, rate atomic.Int64 // 0 if there is no limit
 }
 
 type conn struct {
 	net.Conn
 	network  *Network
 	from, to string
+	stuck    atomic.Bool // A write was dropped, and TCP would deliver nothing after it.
 }
 
 // NewNetwork returns a network without partitions.
@@ -57,6 +62,24 @@ func (w *Network) isCut(from, to string) bool {
 	defer w.mu.Unlock()
 	return w.cut[[2]string{from, to}]
 }
+
+// Write implements net.Conn.
+func (c *conn) Write(p []byte) (int, error) {
+	if mtu := c.network.mtu.Load(); c.stuck.Load() || (mtu > 0 && int64(len(p)) > mtu) {
+		c.stuck.Store(true)
+		return len(p), nil
+	}
+	if rate := c.network.rate.Load(); rate > 0 {
+		<-time.After(time.Duration(len(p)) * time.Second / time.Duration(rate))
+	}
+	return c.Conn.Write(p)
+}
+
+// DropLarger makes a connection deliver nothing more once its dialer writes more than mtu bytes at once.
+func (w *Network) DropLarger(mtu int64) { w.mtu.Store(mtu) }
+
+// Slow limits the bytes per second that the dialer of each connection can write.
+func (w *Network) Slow(rate int64) { w.rate.Store(rate) }
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
@@ -97,11 +120,18 @@ func (w *Network) Isolate(n *Node) {
 	}
 }
 
-// Heal removes all partitions.
+// Heal removes all partitions and limits.
 func (w *Network) Heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	clear(w.cut)
+	w.mtu.Store(0)
+	w.rate.Store(0)
+	for c := range w.conns {
+		if c.stuck.Load() {
+			c.Conn.Close()
+		}
+	}
 }
 
 func newTestLogger(w io.Writer) *slog.Logger {

@@ -20,6 +20,7 @@ const (
 	methodFollow        = "replica.follow"
 	methodPoll          = "replica.poll"     // member to leader: report its status and renew its lease
 	methodTerm          = "replica.term"     // leader to voter: report the latest term seen
+	methodIntake        = "replica.intake"   // leader to voter: report how far the entries have arrived
 	methodPropose       = "replica.propose"  // member to leader: propose transactions
 	methodOpened        = "replica.opened"   // leader to member: respond once the catalog has reached an index
 	methodAwait         = "replica.await"    // member to leader: AwaitAll
@@ -123,6 +124,9 @@ func (n *Node) register() {
 	rpc.HandlePeer(n.transport, methodPoll, n.onlyMembersAtLeader, n.servePoll)
 	rpc.Handle(n.transport, methodTerm, n.OnlyMembers, func(context.Context, empty) (termAnswer, error) {
 		return n.ownTerm()
+	})
+	rpc.Handle(n.transport, methodIntake, n.OnlyMembers, func(context.Context, empty) (consensus.Intake, error) {
+		return n.raft.Intake(), nil
 	})
 	rpc.Handle(n.transport, methodPropose, n.OnlyMembers, n.proposer.Serve)
 	rpc.Handle(n.transport, methodOpened, n.OnlyMembers, n.awaitOpenedLocally)

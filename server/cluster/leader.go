@@ -34,6 +34,7 @@ type leadership struct {
 	notingTime   atomic.Bool // watchTime is checking or recording the time
 
 	reachedAt sync.Map // by node id: Clock.Boot of the last response to probeMembers
+	pending   pending
 
 	// clockStart is the time, in Unix ms, from which the cluster counts waiting periods if it has no fsm.Clock record
 	// yet. Once Node.leadership points to this struct, notingTime guards the field.
@@ -110,6 +111,7 @@ func (n *Node) leaderLoop() {
 func (n *Node) endLeadership(g *leadership) {
 	g.cancel()
 	n.leadership.Store(nil)
+	n.stalled.Store(false)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.announced {
@@ -173,6 +175,7 @@ func (n *Node) runLeaderTasks(g *leadership) {
 	if why := n.stepDownReason(); why != "" {
 		n.handOver(why)
 	}
+	n.watchPending(g)
 	if n.leadership.Load() != g {
 		return
 	}

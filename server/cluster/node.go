@@ -80,6 +80,7 @@ type Node struct {
 	// the last certificate key that OfferKey recorded in the cluster; nil if no key was offered since startup
 	offeredKey atomic.Pointer[keyOffer]
 	probed     atomic.Pointer[[]probed] // the last results of probeLoop
+	stalled    atomic.Bool              // see Status.Stalled
 
 	mu   sync.Mutex
 	jobs []job // guarded by mu

@@ -27,6 +27,7 @@ type Status struct {
 	Split       bool   // the nodes' states differ, and no state has a majority
 
 	FilesMissing bool // the next start would not find the files that the node is writing
+	Stalled      bool // the node leads, and its uncommitted entries make no progress
 
 	ClockOK     bool          // the clock is known to be within 10 s of the voters' median
 	ClockOffset time.Duration // offset from the voters' median; 0 if unknown
@@ -48,7 +49,7 @@ func (n *Node) Status() Status {
 	}
 	s.ClockOffset, _ = n.clockOffset()
 	s.Lease = n.lease.Left()
-	s.FilesMissing = n.raft.FilesMissing()
+	s.FilesMissing, s.Stalled = n.raft.FilesMissing(), n.stalled.Load()
 	if sent := n.confirmedAt.Load(); sent != 0 {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}

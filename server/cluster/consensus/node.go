@@ -81,6 +81,7 @@ type Node struct {
 	snapshots    *storage.SnapshotStore
 	entries      raft.LogStore // cached access to store; a failed read returns an error instead of blocking
 	netTransport *raft.NetworkTransport
+	accepted     intakeLayer
 	backlog      backlog
 	retention    retention
 	eraser       eraser
@@ -151,7 +152,8 @@ func (n *Node) start() (err error) {
 		return errors.Join(err, n.store.Close())
 	}
 	logger := newRaftLogger(n.cfg.RaftLogger)
-	streams := newBulkLayer(n.ctx, n.cfg.Transport.RaftLayer())
+	n.accepted.StreamLayer = n.cfg.Transport.RaftLayer()
+	streams := newBulkLayer(n.ctx, &n.accepted)
 	n.netTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streams, MaxPool: connectionPool, Timeout: rpcTimeout, Logger: logger,
 	})
