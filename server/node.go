@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -203,6 +204,11 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 		return nil, err
 	}
 	p, open, err := n.submitShare(ctx, c, share, attempt, time.Since(given))
+	e, _ := errors.AsType[*kms.Error](err)
+	if e != nil && e.Code == kms.CodeShareSuperseded && backup.IsRekeying(n.fsm.View()) {
+		err = kms.Errorf(e.Code, "%s A rekey is unfinished. Its new shares work only after you unseal with the old "+
+			"shares and run 'lockstep operator rekey finish'.", e.Message)
+	}
 	if cluster && (err == nil || kms.CodeOf(err) == kms.CodeShareDuplicate) {
 		// Relay a duplicate share too, because other nodes may still lack it.
 		if relayErr := n.relay.Add(c, share); relayErr != nil && err == nil {

@@ -337,15 +337,19 @@ func differencesAccepted(q *ceremony.RestoreSnapshotRequest, answer *ceremony.Re
 	return answer.List == "" || q.Revive || q.Agreed == answer.List
 }
 
+// IsRekeying reports whether a rekey is pending. It works while the node is sealed.
+func IsRekeying(v *fsm.View) (pending bool) {
+	v.Ascend(fsm.KindRekey, "", func(fsm.ID, fsm.Record) bool { pending = true; return false })
+	return pending
+}
+
 // checkRestoreAllowed refuses a restore if the cluster's format level does not allow it, or if a rekey is pending. A
 // restore in the middle of a rekey would leave the rekey's beginning and its end in different states.
 func checkRestoreAllowed(v *fsm.View) error {
 	if err := level.Require(v, level.Restores); err != nil {
 		return err
 	}
-	rekeying := false
-	v.Ascend(fsm.KindRekey, "", func(fsm.ID, fsm.Record) bool { rekeying = true; return false })
-	if rekeying {
+	if IsRekeying(v) {
 		return kms.Errorf(kms.CodeConflict, "A rekey is in progress. Run 'lockstep operator rekey finish' or "+
 			"'lockstep operator rekey cancel', then try again.")
 	}

@@ -282,6 +282,10 @@ func (a *App) UsesOnlyCertificate() bool {
 	return id.Source != "" && id.Source != roleVariable && id.AccessKeyID == "" && id.SessionToken == ""
 }
 
+// LostCredentialAdvice is for an operator who cannot authenticate.
+const LostCredentialAdvice = "If every administrator's credential is lost, share holders can run 'lockstep operator " +
+	"root-access-key'"
+
 // explainUnauthenticated replaces a node's refusal, which gives no reason, if the command line knows the reason.
 func (a *App) explainUnauthenticated(err error) error {
 	if kms.CodeOf(err) != kms.CodeUnauthenticated || a.loadStored().credentialsFile.Load() != nil {
@@ -308,6 +312,6 @@ func (a *App) explainUnauthenticated(err error) error {
 		return fmt.Errorf("no access key is set, and profile %s applies only to its own addresses: set %s and %s",
 			s.name, idVariable, secretVariable)
 	}
-	return fmt.Errorf("no access key is set: set %s and %s, or run '%s'", idVariable, secretVariable,
-		a.LoginCommand(profile.Role{}))
+	return fmt.Errorf("no access key is set: set %s and %s, or run '%s'. %s", idVariable, secretVariable,
+		a.LoginCommand(profile.Role{}), LostCredentialAdvice)
 }

@@ -39,8 +39,7 @@ func (a commands) key() *cobra.Command {
 		cli.Grave(a.singleKeyCommand("disable", "Disable a key, blocking cryptographic operations",
 			cli.NewOperation(kms.OpDisableKey, (*client.Client).DisableKey))),
 		a.scheduleDeletion(),
-		a.singleKeyCommand("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
-			cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
+		a.cancelDeletion(),
 		allowcmd.Key(a.App), allowcmd.NotKey(a.App), a.policy(), a.tags(),
 		a.rotate(), a.rotation(), a.publicKey(),
 		a.importMaterial(), a.importParameters(), a.importWrapped(), a.deleteMaterial(),
@@ -116,10 +115,25 @@ func lockoutFlag(cmd *cobra.Command, bypass *bool) {
 
 // singleKeyCommand returns a command that runs an operation on one key and prints the key's description.
 func (a commands) singleKeyCommand(name, short string, o cli.Operation[kms.KeyRequest, kms.KeyAnswer]) *cobra.Command {
+	return a.keyCommand(name, short, o, describeKey)
+}
+
+func (a commands) keyCommand(name, short string, o cli.Operation[kms.KeyRequest, kms.KeyAnswer],
+	show func(io.Writer, *kms.KeyAnswer)) *cobra.Command {
 	r := &kms.KeyRequest{}
 	cmd := &cobra.Command{Use: name + " KEY", Short: short, Long: short + ".\n\n" + cli.KeyHelp,
 		Example: fmt.Sprintf("  lockstep key %s alias/app\n  lockstep key %s 0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55 -o json", name, name)}
-	return cli.Command(a.App, cmd, o, r, cli.ArgsInto(&r.KeyID), describeKey)
+	return cli.Command(a.App, cmd, o, r, cli.ArgsInto(&r.KeyID), show)
+}
+
+func (a commands) cancelDeletion() *cobra.Command {
+	return a.keyCommand("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
+		cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion),
+		func(w io.Writer, answer *kms.KeyAnswer) {
+			if describeKey(w, answer); answer.Key.KeyState == kms.StateDisabled {
+				a.Say("The key is disabled. To use it again, run 'lockstep key enable " + answer.Key.KeyID + "'.")
+			}
+		})
 }
 
 // callDescribeKey adapts DescribeKey to take a plain KeyRequest, like the other operations on a single key.

@@ -114,6 +114,10 @@ func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	for i, name := range p.Recipients {
 		cli.Row(w, fmt.Sprintf("SHARE %d", i+1), name)
 	}
+	if len(p.Missing) == 0 {
+		fmt.Fprint(w, "\nAll new shares are proven, but only the old shares unseal. Keep them.\n"+
+			"To activate the new shares, run 'lockstep operator rekey finish'.\n")
+	}
 }
 
 func (a commands) rekeyStatus() *cobra.Command {
