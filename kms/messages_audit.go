@@ -68,6 +68,8 @@ type (
 		// the number of nodes whose records may be missing, because they did not respond or could not read all their
 		// records
 		SilentNodes int `json:"silent_nodes,omitempty"`
+		// the names of those among them that responded, but could not read all their records
+		UnreadableNodes []string `json:"unreadable_nodes,omitempty"`
 		// what the filter resource or key stands for; pass its ARN when asking for further pages
 		Resource *AuditResource `json:"resource,omitempty"`
 		// which records of the period could not be searched; only on the first page

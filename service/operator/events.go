@@ -126,6 +126,12 @@ func lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
 	hits, next := pageOfEvents(found, ask.Query.Limit)
 	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent,
 		Resource: resource}
+	for _, a := range found {
+		if a.Page.Partial {
+			answer.UnreadableNodes = append(answer.UnreadableNodes, a.Node)
+		}
+	}
+	slices.Sort(answer.UnreadableNodes)
 	if ask.Query.Cover {
 		answer.Coverage = coverage(r, &ask.Query, found, silent)
 	}
