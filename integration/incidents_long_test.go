@@ -39,6 +39,13 @@ func TestIncidents(t *testing.T) {
 		{"a share holder leaves", holderLeaves},
 		{"all disks are lost", allDisksAreLost},
 		{"the backup destination is gone", destinationIsGone},
+		{"a rekey is never finished", rekeyIsForgotten},
+		{"no inodes are free", inodesRunOut},
+		{"a configuration is copied to another host", configurationIsCopied},
+		{"the wrong key is scheduled for deletion", wrongKeyIsScheduled},
+		{"the audit file cannot be opened", auditFileCannotBeOpened},
+		{"a rotated audit file is damaged", rotatedFileIsDamaged},
+		{"the administrator's credential is lost", credentialIsLost},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

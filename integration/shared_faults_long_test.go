@@ -24,6 +24,9 @@ func TestSharedFaults(t *testing.T) {
 	}{
 		"a firewall stops new connections":      {false, firewallStopsNewConnections},
 		"the followers cannot reach each other": {false, followersAreApart},
+		"a switch drops large packets":          {false, largePacketsAreDropped},
+		"only entries are too large":            {false, onlyEntriesAreDropped},
+		"a slow link raises no alarm":           {false, slowLinkIsQuiet},
 		"all data directories are deleted":      {true, allDirectoriesAreDeleted},
 		"two data directories are deleted":      {true, twoDirectoriesAreDeleted},
 		"a rolling restart raises no alarm":     {true, rollingRestartIsQuiet},

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
 	"github.com/lockstep-kms/lockstep/internal/egress"
@@ -27,6 +28,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/metrics"
+	"github.com/lockstep-kms/lockstep/server/offline"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -117,6 +119,7 @@ func Check(cfg config.Node) (warnings []string, err error) {
 		return nil, err
 	}
 	warnings = append(warnings, f.warnings(cfg, now)...)
+	warnings = append(warnings, offline.CheckOwners(cfg.DataDir, audit.OwnPath(cfg.Audit.File, cfg.Name))...)
 	for _, n := range expiryWarnings(f.expiries(), now) {
 		warnings = append(warnings, n.text)
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"crypto/fips140"
 	"fmt"
 	"maps"
@@ -67,6 +68,11 @@ func (n *node) metricsState() metrics.State {
 		Gossip: metrics.Gossip{Members: len(n.gossip.Members()), Score: n.gossip.Score()},
 	}
 	s.DataDirMissing = st.FilesMissing
+	for _, w := range *cmp.Or(health.Warnings, new([]wire.NodeWarning)) {
+		if !slices.Contains(s.Warnings, string(w.Code)) {
+			s.Warnings = append(s.Warnings, string(w.Code))
+		}
+	}
 	for _, r := range n.cluster.Reach() {
 		s.Peers = append(s.Peers, metrics.Peer{Name: r.Name, Reachable: r.Failure == ""})
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/sink"
@@ -133,6 +134,19 @@ func (n *node) auditWarnings() (all []warning) {
 		all = append(all, warning{text: auditStateWarning, urgent: true, detail: stats.StateError.Error()})
 	}
 	return all
+}
+
+// auditFailure gives the system's error while the audit log is blocked. Anyone may read it, so it names no file.
+func (n *node) auditFailure() string {
+	if !n.audit.Blocked() {
+		return ""
+	}
+	for _, s := range n.audit.Stats().Sinks {
+		if errno, ok := errors.AsType[syscall.Errno](s.LastError); ok {
+			return "an audit sink fails with: " + errno.Error()
+		}
+	}
+	return ""
 }
 
 // checkAuditFiles predicts the warnings or the error that a start would give for the audit files. It only reads them.

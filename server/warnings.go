@@ -46,6 +46,7 @@ func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	all.add(wire.WarningTimeAhead, n.timeAheadWarning())
 	all.add(wire.WarningPeersIncomplete, n.peersWarning())
 	all.add(wire.WarningLeftBehind, n.leftBehindWarning())
+	all.add(wire.WarningAuditDegraded, n.auditFailure())
 	if count := n.countOpenItems(); count > 0 {
 		all.add(wire.WarningOpenItems, "a rejoin left "+text.Count(count, "open item")+
 			": 'lockstep operator open-item list'")
@@ -72,6 +73,10 @@ func clusterWarnings(st cluster.Status, initialized bool) (all healthWarnings) {
 	if st.FilesMissing {
 		all.add(wire.WarningDataDirMissing, "the data directory was deleted, moved or replaced while the node was "+
 			"running, so a restart would lose this node's data")
+	}
+	if st.Stalled {
+		all.add(wire.WarningWritesStalled, "no change is being committed, because the voters are not storing this "+
+			"leader's entries")
 	}
 	// The cluster has not formed yet, so report why it is waiting.
 	if !initialized && len(all) == 0 && st.LeaderName == "" {

@@ -60,7 +60,7 @@ func TestRestoreAndInitNeedProofThatNoNodeHasData(t *testing.T) {
 		}
 	}
 	for _, k := range Kinds {
-		if harmful.MatchString(k.Advice) && k != allEmpty && k != notRestored && k != siteAlone {
+		if harmful.MatchString(k.Advice) && k != allEmpty && k.topic != notRestored && k != siteAlone {
 			t.Errorf("only judgeEmptyNode may advise a restore or init, not %s", k.Check)
 		}
 	}

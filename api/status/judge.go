@@ -96,6 +96,7 @@ func (r *Report) Judge(now time.Time) {
 	if r.Serves && !r.Writes {
 		r.Warn(noWrites)
 	}
+	r.Writes = r.Writes && !r.Has(stalled)
 	r.judgeLeaderless()
 	r.adviseFormerMembers(r.membersIfAllRespond())
 	// The operators of one site often cannot reach the other, whose nodes the leader vouches for.

@@ -10,6 +10,8 @@ const (
 	saveManually  = "'lockstep operator snapshot save lockstep.backup'"
 	checkVolumes  = "first check that each node has its original data_dir, with its volume mounted: " +
 		"a backup lacks the newest keys"
+	findStall = "Check the voters' logs and disks, and that large packets pass between the nodes: compare the MTU of " +
+		"every link. Writes resume automatically"
 	rejoinThem = "start them with their data directories, and keep clients away from them. Once they are " +
 		"connected, run '{rejoin} --unseal', which also applies their revocations to the cluster"
 )
@@ -55,9 +57,11 @@ var (
 // The reasons in a health response.
 var (
 	auditBlocked = reason("audit_blocked", "the audit log cannot be written",
-		"free up space on the audit disk, or repair the failing sink; the node resumes automatically")
-	clock = reason("clock", "the clock differs from the cluster's time",
-		"repair the machine's time synchronization")
+		"repair the failing sink; the node resumes automatically. If its disk is full, free up space. If permission "+
+			"is denied, give the audit file to the node's user, and set nocreate if you use logrotate")
+	clock = reason("clock", "the clock disagrees with the clocks of most voters",
+		"either side may be wrong. Run 'date -u' on every node, and compare it with a clock that you trust. Repair "+
+			"the time synchronization of the wrong machines, and never set a correct clock to match them")
 	digestSplit = reason("digest_split", "the nodes' data has diverged",
 		"keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'")
 	disk = reason("disk", "the data disk is full, stalled or failing",
@@ -98,6 +102,10 @@ var (
 	notRestored = notInitialized.advising("the backup destination (backup.to) already has backups, so " + checkVolumes +
 		". Only if the disks are lost: 'lockstep operator snapshot restore {file} --unseal'. A new cluster needs its " +
 		"own backup.to")
+	notRestoredHere = notInitialized.advising("the backup destination (backup.to) already has backups, so " +
+		checkVolumes + ". Only if the disks are lost, copy {path} from node {holder} to this machine. For a container: " +
+		"'docker cp CONTAINER:{path}/. saved-backups'. Then run 'lockstep operator snapshot restore saved-backups " +
+		"--unseal'. A new cluster needs its own backup.to").like(notRestored)
 	siteAlone = notInitialized.advising("if another site has the cluster's keys, add its nodes to the peers setting " +
 		"at this site, and start these nodes again with new data directories. If all disks were lost, restore a " +
 		"backup. Only if this is a new cluster: 'lockstep operator init'")
@@ -128,6 +136,15 @@ var (
 		"check the addresses. If a replaced node was initialized by mistake, keep clients away from it. Keep a backup "+
 			"of it and its key shares if it has created keys, because they cannot be merged. Stop it, add the other "+
 			"nodes to its peers setting, move the contents of its data_dir aside, and start it again")
+	stalled = kind(Problem, "writes_stalled", "{node}: {message}",
+		"do not restart a node: the others may be unable to elect a leader, and would then stop decrypting too. "+
+			findStall+". With the addresses of all members, this command says when a restart is safe")
+	stalledRestartable = stalled.advising("restarting {node} is safe: the other voters can reach each other, and no " +
+		"pending change was acknowledged. Unseal it afterward. A restart may not remove the cause. " +
+		findStall).like(stalled)
+	QuorumMissed = kind(Problem, "no_quorum", "the nodes report a leader, but requests keep failing: {error}",
+		"read the leader's log, and check the network between the nodes, including its MTU. Do not restart a node "+
+			"until 'lockstep health --all' succeeds")
 	noWrites    = noQuorum.saying("no node accepts writes")
 	leaseEnding = noLease.saying("{node} stops serving requests in {seconds} s: it cannot reach the leader")
 	behind      = kind(Problem, "behind", "{node} is {entries} entries behind",
@@ -180,7 +197,7 @@ var (
 		"restart and unseal it. Use the same list on every node")
 	scheduleHeld = told.advising(followMessage).plainly("",
 		"review the keys that are pending deletion, and cancel each deletion that you no longer want: 'lockstep key "+
-			"cancel-deletion KEY'. Then run the command above")
+			"cancel-deletion KEY', then 'lockstep key enable KEY'. Then run the command above")
 	dataDirMissing = kind(Problem, "data_dir_missing", "{node}: {message}",
 		"do not stop or restart a node yet, because memory may hold the only copy of the keys. First take a backup: "+
 			saveManually+". Then see \"A deleted data directory\" in docs/operations/recovery.md")
@@ -277,8 +294,9 @@ var (
 	auditFiles = kind(Problem, "audit_files",
 		"{node}: files of the audit sink {sink} cannot be synced, rotated, compressed or removed",
 		"check the disk and the permissions of the audit directory; the log names the file")
-	AuditUnreadable = kind(Problem, "audit_unreadable", "nodes that cannot read all of their audit files: {count}",
-		"find the file name in the node's log, keep the file, and check it: 'lockstep audit verify FILE'")
+	AuditUnreadable = kind(Problem, "audit_unreadable", "nodes that cannot read all of their audit files: {nodes}",
+		"find the file name in that node's log, and keep the file. Make sure that the node's user can read it, and "+
+			"check it: 'lockstep audit verify --partial FILE'")
 	auditMissed = kind(Reminder, "audit_missed",
 		"{node}: the audit sink {sink} has missed {records} since the node was started",
 		"this sink has a gap, which an AuditRecordsMissed record describes; look for the records in the node's other "+
@@ -296,7 +314,11 @@ var (
 	spaceNotice = kind(Reminder, "space_notice",
 		"{node}: the disk of the {directory} directory will be full in about {days}",
 		"add disk space, or limit the audit log with audit.retain_size or audit.retain")
-	memoryFull = kind(Problem, "memory", "{node} is short of memory, and refuses to store more data",
+	inodes = kind(Problem, "inodes", "{node}: only {free} of {total} inodes are free for the {directory} directory",
+		"delete files that are not the node's own from that file system, or enlarge it; 'du --inodes -x' finds them. "+
+			"Without free inodes, the node cannot write snapshots or rotate its audit log")
+	inodesNotice = kind(Reminder, "inodes_notice", inodes.Text, inodes.Advice)
+	memoryFull   = kind(Problem, "memory", "{node} is short of memory, and refuses to store more data",
 		"raise the memory limit of every node: MemoryMax=, --memory or GOMEMLIMIT")
 	memoryLow       = memoryFull.saying("{node} is short of memory: {used} of {limit} MB are in use")
 	connectionsFull = kind(Reminder, "connections_full",
@@ -346,6 +368,9 @@ var (
 		"a rekey has been in progress since {date}, and nobody has confirmed receipt of share {missing}",
 		"ask the holders to run 'lockstep operator rekey prove'. To discard the new shares and keep the current ones, "+
 			"run 'lockstep operator rekey cancel'")
+	RekeyUnfinished = kind(Reminder, "rekey_unfinished",
+		"every holder has a new key share, but the rekey of {date} is not finished: only the old shares unseal",
+		"keep the old shares, and activate the new ones: 'lockstep operator rekey finish'")
 	DiscardOverdue = kind(Problem, "discard_overdue",
 		"the old keyring was not dropped within an hour, so the current shares may open backups that contain it",
 		"once 'lockstep operator rekey status' shows no records to re-encrypt, replace the shares again: 'lockstep "+
@@ -381,7 +406,8 @@ var (
 	overdue = kind(Problem, "overdue", "{event} is overdue by {span}",
 		"check the leader's log, and check that the nodes' clocks agree")
 	deletion = kind(Problem, "deletion", "key {key} is pending deletion but was requested on {where} {minutes} ago",
-		"if the key is still needed: 'lockstep key cancel-deletion {key}'")
+		"if the key is still needed, run 'lockstep key cancel-deletion {key}', then 'lockstep key enable {key}'. Add "+
+			"--region if the key is in another region")
 	unreadable = kind(Problem, "unreadable", "{node}: {records} cannot be decrypted",
 		"keep every data directory, and look for the records in the node's log")
 	KeyLocked = kind(Problem, "key_locked", "nobody can manage {keys}",
@@ -421,7 +447,7 @@ var (
 	configReminder  = kind(Reminder, "config", "{message}", configuration.Advice)
 	certificateFile = certificate.saying("{message}")
 	AuditDamage     = kind(Problem, "audit_damage", "{message}",
-		"keep the file and any copies of its records in other sinks; to check it again: 'lockstep audit verify FILE'")
+		"keep the file and any copies of its records in other sinks; to check it again: 'lockstep audit verify --partial FILE'")
 )
 
 // The items of docs/deploy/checklist.md.

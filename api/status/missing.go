@@ -65,7 +65,7 @@ func (r *Report) judgeEmptyNode(h *wire.HealthAnswer) {
 	case len(c.empty) < len(r.Nodes) || !some(InEmptyCluster):
 		r.Warn(notInitialized, h.Name)
 	case some(func(h *wire.HealthAnswer) bool { return h.Backup != nil && h.Backup.Found > 0 }):
-		r.Warn(notRestored, h.Name, r.backupDestination())
+		r.adviseRestore(h)
 	case h.Site != "" && !r.hasSeveralSites():
 		r.Warn(siteAlone, h.Name)
 	default:
@@ -73,14 +73,22 @@ func (r *Report) judgeEmptyNode(h *wire.HealthAnswer) {
 	}
 }
 
-// backupDestination returns the argument for a restore.
-func (r *Report) backupDestination() string {
-	for _, n := range r.Nodes {
-		if h := n.Health; h != nil && h.Backup != nil && h.Backup.Destination != "" {
-			return text.ShellWord(h.Backup.Destination)
-		}
+// adviseRestore names the backups. A directory is on a node, and perhaps in its container.
+func (r *Report) adviseRestore(h *wire.HealthAnswer) {
+	i := slices.IndexFunc(r.Nodes, func(n *Reported) bool {
+		return n.Health != nil && n.Health.Backup != nil && n.Health.Backup.Destination != ""
+	})
+	if i < 0 {
+		r.Warn(notRestored, h.Name, "FILE")
+		return
 	}
-	return "FILE"
+
+	holder := r.Nodes[i].Health
+	if path := holder.Backup.Destination; r.LacksBackups != nil && r.LacksBackups(path) {
+		r.Warn(notRestoredHere, h.Name, text.ShellWord(path), holder.Name)
+	} else {
+		r.Warn(notRestored, h.Name, text.ShellWord(path))
+	}
 }
 
 // hasLeader reports whether any node that responded knows of a leader.

@@ -65,8 +65,9 @@ func GrowthGaps(unchecked []string) []string {
 }
 
 // JudgeCollected takes the findings about disks and certificates from the cluster status, for the nodes whose metrics
-// the caller could not read. They are all reminders, so that a script without a metrics token keeps its exit status.
-// It also takes the faults that make a restart dangerous, for the nodes that were not queried. Call it after Judge.
+// the caller could not read. Except for a lack of inodes they are reminders, so that a script without a metrics token
+// keeps its exit status. It also takes the faults that make a restart dangerous, for the nodes that were not queried.
+// Call it after Judge.
 func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
 	all := collected(a)
 	r.collectBackupAhead(all)
@@ -90,9 +91,10 @@ func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
 		r.Unchecked = append(r.Unchecked, GrowthGaps(a.Unchecked)...)
 	}
 	for _, f := range all {
-		if (f.is(spaceNotice, certificateNotice, kmipNotice) && !measured[f.Subject]) ||
-			(f.is(peerNetwork, dataDirMissing) && r.nodeNamed(f.Subject) == nil) {
+		if (f.is(spaceNotice, certificateNotice, kmipNotice, inodes, inodesNotice) && !measured[f.Subject]) ||
+			(f.is(peerNetwork, dataDirMissing, stalled) && r.nodeNamed(f.Subject) == nil) {
 			r.warnOnce(f)
 		}
 	}
+	r.Writes = r.Writes && !r.Has(stalled)
 }

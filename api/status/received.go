@@ -40,6 +40,7 @@ var warningKinds = map[wire.WarningCode]*Kind{
 	wire.WarningLimitReminder:     limitReminder,
 	wire.WarningLimitReached:      limitReached,
 	wire.WarningDataDirMissing:    dataDirMissing,
+	wire.WarningWritesStalled:     stalled,
 }
 
 var reasons = []*Kind{auditBlocked, clock, digestSplit, disk, noLease, noQuorum, notInitialized, quarantined,
@@ -139,6 +140,12 @@ func collected(a *kms.ClusterStatusAnswer) (all []Finding) {
 			k = *peerNetwork
 		case dataDirMissing.Check:
 			k = *dataDirMissing
+		case stalled.Check:
+			k = *stalled
+		case inodes.Check:
+			k = *inodes
+		case inodesNotice.Check:
+			k = *inodesNotice
 		case throttled.Check:
 			k = *throttled
 		default:

@@ -45,6 +45,8 @@ type Report struct {
 
 	// Profile is the name of the profile in use, for advice. It may be empty.
 	Profile string `json:"-"`
+	// LacksBackups reports whether a directory is missing or empty on the operator's machine. It may be nil.
+	LacksBackups func(dir string) bool `json:"-"`
 
 	unasked bool // whether JudgeUnasked found a member that was not queried
 }

@@ -38,6 +38,8 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 	for _, w := range warningsOf(h) {
 		switch k := warningKinds[w.Code]; k {
 		case nil, memoryFull, someAccountFull, toldKMIPClient, dataDirMissing: // Other checks report them.
+		case stalled:
+			r.judgeStall(h, w.Text)
 		case toldLeftBehind:
 			if len(r.sites()) == 0 { // Otherwise JudgeSites names the nodes.
 				r.warnOnce(k.With(w.Text, sitename.Rejoin(r.anySite())))

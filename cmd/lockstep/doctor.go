@@ -101,6 +101,7 @@ func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (
 		return d, errors.Join(checkDataDir(r, cfg.DataDir), checkConfiguredFiles(r, cfg))
 	case dir != "":
 		r.Skip("configuration, certificates and audit files", "use --config instead of --data-dir")
+		r.JudgeConfig(offline.CheckOwners(dir, ""))
 		return d, checkDataDir(r, dir)
 	}
 	return statuscmd.Diagnose(ctx, a.App, token)
@@ -118,7 +119,10 @@ func checkDataDir(r *status.Report, dir string) error {
 	if found.LeftBehind {
 		r.Warn(status.DirectoryLeftBehind)
 	}
-	free, size, err := offline.Space(dir)
+	free, size := offline.Inodes(dir)
+	r.JudgeInodes("this machine", "data", float64(free), float64(size))
+
+	free, size, err = offline.Space(dir)
 	if err == nil && status.LowSpace(float64(free), float64(size)) {
 		r.Warn(status.DataSpace, status.Tenths(float64(free)/1e9))
 	}

@@ -168,7 +168,7 @@ func checkConfig(out io.Writer, cfg config.Node) error {
 	if cfg.AllowUnlockedMemory {
 		fmt.Fprintln(out, "warning: allow_unlocked_memory is set; key memory may be swapped to disk")
 	}
-	fmt.Fprintln(out, "not checked: the data directory, ports, whether audit sinks accept records,")
+	fmt.Fprintln(out, "not checked: the stored data, ports, whether audit sinks accept records,")
 	fmt.Fprintln(out, "and whether keys exist in a region that the regions setting omits")
 	return nil
 }

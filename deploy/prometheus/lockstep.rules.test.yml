@@ -78,6 +78,110 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 2m
         exp_samples: []
+  - name: LockstepWritesStalled fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="writes_stalled"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="LockstepWritesStalled"}'
+            value: 1
+  - name: LockstepWritesStalled is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="receiving_snapshot"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 1m
+        exp_samples: []
+  - name: LockstepVersionsDiffer fires
+    interval: 5m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_build_info{job="lockstep",instance="a",version="1.7.0"}'
+        values: '1x200'
+      - series: 'lockstep_build_info{job="lockstep",instance="b",version="1.8.0"}'
+        values: '1x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 13h
+        exp_samples:
+          - labels: '{alertname="LockstepVersionsDiffer"}'
+            value: 1
+  - name: LockstepVersionsDiffer is silent
+    interval: 5m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_build_info{job="lockstep",instance="a",version="1.7.0"}'
+        values: '1x100 stale'
+      - series: 'lockstep_build_info{job="lockstep",instance="b",version="1.8.0"}'
+        values: '1x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 13h
+        exp_samples: []
+  - name: LockstepInodesLow fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_disk_inodes{job="lockstep",instance="a",directory="data"}'
+        values: '1000x20'
+      - series: 'lockstep_disk_free_inodes{job="lockstep",instance="a",directory="data"}'
+        values: '99x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepInodesLow"}'
+            value: 1
+  - name: LockstepInodesLow is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_disk_inodes{job="lockstep",instance="a",directory="data"}'
+        values: '1000x20'
+      - series: 'lockstep_disk_free_inodes{job="lockstep",instance="a",directory="data"}'
+        values: '101x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
+  - name: LockstepCertificateNotLoaded fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="tls_reload"}'
+        values: '1x60'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 31m
+        exp_samples:
+          - labels: '{alertname="LockstepCertificateNotLoaded"}'
+            value: 1
+  - name: LockstepCertificateNotLoaded is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="tls_reload"}'
+        values: '1x20 stale'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 31m
+        exp_samples: []
   - name: LockstepDataDirMissing fires
     interval: 15s
     input_series:

@@ -85,6 +85,21 @@ groups:
           summary: "The data directory of {{ $labels.instance }} was deleted, moved or replaced"
           description: "The node keeps serving from memory, but a restart would lose its data."
           runbook: "Do not stop or restart a node yet. Run 'lockstep operator snapshot save lockstep.backup', then follow docs/operations/recovery.md, A deleted data directory."
+      - alert: LockstepWritesStalled
+        expr: lockstep_health_warning{code="writes_stalled"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The leader {{ $labels.instance }} commits no changes"
+          description: "The voters answer heartbeats, but have stored none of the leader's entries for 40 s. Revocations fail too."
+          runbook: "Run 'lockstep doctor', which says whether a restart is safe. Check the voters' disks, and the MTU of the network between the nodes."
+      - alert: LockstepVersionsDiffer
+        expr: count by (job) (count by (job, version) (lockstep_build_info)) > 1
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} run different versions"
+          description: "An upgrade has been unfinished for 12 hours."
+          runbook: "Finish the upgrade one node at a time, with the leader last (docs/deploy/upgrades.md)."
       - alert: LockstepLeaderUnstable
         expr: max by (job) (increase(lockstep_raft_leader_changes_total[15m])) > 5
         labels: {severity: warning}
@@ -105,9 +120,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.instance }} is off"
+          summary: "The clock of {{ $labels.instance }} disagrees with most voters"
           description: "The clock is more than 10 s from the voters' median, or its offset is unknown. As the leader, this node would not run scheduled tasks."
-          runbook: "Fix time synchronization on the node. The metric lockstep_clock_offset_seconds shows the clock offset."
+          runbook: "Either side may be wrong. Compare 'date -u' on every node with a clock that you trust, and fix time synchronization where it is wrong. The metric lockstep_clock_offset_seconds shows the clock offset."
       - alert: LockstepTimeAhead
         expr: max by (job) (lockstep_time_ahead_seconds) > 0
         for: 5m
@@ -272,6 +287,14 @@ groups:
           summary: "Disk space is low for the {{ $labels.directory }} directory of {{ $labels.instance }}"
           description: "Under 1 GB or a tenth of the file system is free. Below 64 MiB the node rejects writes; with a full audit disk it refuses all requests."
           runbook: "Free or add disk space. To limit the space that audit files use, set audit.retain and audit.retain_size."
+      - alert: LockstepInodesLow
+        expr: lockstep_disk_free_inodes / lockstep_disk_inodes < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Inodes are low for the {{ $labels.directory }} directory of {{ $labels.instance }}"
+          description: "Under a tenth of the inodes are free. Without free inodes, the node cannot write snapshots or rotate its audit log."
+          runbook: "Delete files that are not the node's own from the file system, or enlarge it. 'du --inodes -x' finds them."
       - alert: LockstepDiskFills
         expr: lockstep_disk_remaining_seconds < 7 * 86400
         for: 1h
@@ -379,7 +402,7 @@ groups:
         annotations:
           summary: "Irreversible changes in {{ $labels.job }} are waiting for approval"
           description: "There are unapproved changes of kind {{ $labels.kind }}. An unexpected one may indicate a stolen credential."
-          runbook: "Run 'lockstep approval list'. Approve or reject each request. To keep a key, run 'lockstep key cancel-deletion KEY'."
+          runbook: "Run 'lockstep approval list'. Approve or reject each request. To keep a key, run 'lockstep key cancel-deletion KEY' and then enable the key."
       - alert: LockstepKeyPendingDeletionInUse
         # Alerts per key if per-key metrics exist. They are absent with metrics_keys: 0, and are reset when a node restarts.
         # If no key is pending deletion, the deletion was cancelled.
@@ -391,6 +414,14 @@ groups:
           runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
   - name: lockstep-certificates
     rules:
+      - alert: LockstepCertificateNotLoaded
+        expr: lockstep_health_warning{code="tls_reload"} == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not applied its changed TLS files"
+          description: "The node still uses its previous certificate or CAs, and may not start with the new files."
+          runbook: "Do not restart the node. Its log gives the reason. Correct the files, and check them with 'lockstep server --config FILE --check'."
       - alert: LockstepCertificateExpiring
         expr: lockstep_certificate_not_after_timestamp_seconds - time() < 30 * 86400
         for: 1h

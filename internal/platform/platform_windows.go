@@ -102,6 +102,12 @@ func StatFile(path string) (File, error) {
 // use it only where PrivateModes is true.
 func OwnedByUser(fs.FileInfo) bool { return true }
 
+// Owner returns 0, like root, because Windows has no numeric owners.
+func Owner(fs.FileInfo) (user, group int) { return 0, 0 }
+
+// Inodes returns 0, because Windows does not count inodes.
+func Inodes(string) (free, total uint64) { return 0, 0 }
+
 // DiskFull reports whether err means that the disk or the quota is full.
 func DiskFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL) || errors.Is(err, windows.ERROR_DISK_QUOTA_EXCEEDED)

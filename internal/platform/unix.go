@@ -113,6 +113,21 @@ func OwnedByUser(info fs.FileInfo) bool {
 	return ok && int(s.Uid) == os.Geteuid()
 }
 
+// Owner returns the IDs of a file's user and group.
+func Owner(info fs.FileInfo) (user, group int) {
+	s := info.Sys().(*syscall.Stat_t)
+	return int(s.Uid), int(s.Gid)
+}
+
+// Inodes returns the free and total inodes of the file system that holds path. Both are 0 if that is unknown.
+func Inodes(path string) (free, total uint64) {
+	var s unix.Statfs_t
+	if err := unix.Statfs(path, &s); err != nil {
+		return 0, 0
+	}
+	return uint64(max(0, s.Ffree)), s.Files //nolint:unconvert // It is signed on FreeBSD.
+}
+
 // DiskFull reports whether err means that the disk or the quota is full.
 func DiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 

@@ -73,6 +73,7 @@ func New(directories []Directory, trails []Trail) *Disks {
 			device, more := deviceOf(one.Path)
 			disk := metrics.Disk{Directory: one.Name, Free: free, Size: size, Left: math.NaN(),
 				SustainedLeft: math.NaN()}
+			disk.FreeInodes, disk.Inodes = platform.Inodes(one.Path)
 			return space{disk, device}, errors.Join(err, more)
 		}})
 	}

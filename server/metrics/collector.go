@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -141,6 +142,9 @@ var nodeMetrics = []metricDef{
 	gauge("data_dir_missing",
 		"1 if the data directory was deleted, moved or replaced while this node was running.",
 		boolean(func(s *State) bool { return s.DataDirMissing })),
+	gauge("health_warning", "1 for each warning code that is now in this node's health response.",
+		each(func(s *State) []string { return s.Warnings }, func(string) float64 { return 1 },
+			func(code string) []string { return []string{code} }), "code"),
 	gauge("peer_reachable", "0 while this node cannot open new connections to another member, otherwise 1.",
 		each(func(s *State) []Peer { return s.Peers }, func(p Peer) float64 { return oneIf(p.Reachable) },
 			func(p Peer) []string { return []string{p.Name} }), "peer"),
@@ -284,6 +288,10 @@ var storageMetrics = []metricDef{
 		each(disks, func(d Disk) float64 { return float64(d.Free) }, diskLabels), "directory"),
 	gauge("disk_size_bytes", "Size of the file system that holds the directory.",
 		each(disks, func(d Disk) float64 { return float64(d.Size) }, diskLabels), "directory"),
+	gauge("disk_free_inodes", "Free inodes of the file system that holds the directory, if it counts inodes.",
+		each(disksWithInodes, func(d Disk) float64 { return float64(d.FreeInodes) }, diskLabels), "directory"),
+	gauge("disk_inodes", "All inodes of the file system that holds the directory, if it counts inodes.",
+		each(disksWithInodes, func(d Disk) float64 { return float64(d.Inodes) }, diskLabels), "directory"),
 	gauge("disk_remaining_seconds",
 		"Estimated time until the directory's file system is full, based on the last 6 hours of growth. "+
 			"The value is +Inf if usage is not growing, and NaN during the first half hour of measurement.",
@@ -292,6 +300,10 @@ var storageMetrics = []metricDef{
 		"Estimated time until the directory's file system is full, based on the median growth of up to 7 days, "+
 			"which ignores bursts. The value is +Inf if usage is not growing, and NaN during the first 6 hours.",
 		each(disks, func(d Disk) float64 { return d.SustainedLeft }, diskLabels), "directory"),
+}
+
+func disksWithInodes(s *State) []Disk {
+	return slices.DeleteFunc(slices.Clone(s.Disks), func(d Disk) bool { return d.Inodes == 0 })
 }
 
 // backupValue emits a value only on a node that makes scheduled backups.

@@ -182,14 +182,14 @@ func TestUnknownIsLeftOut(t *testing.T) {
 func TestTable(t *testing.T) {
 	now := time.Now()
 	s := State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
-		Peers: []Peer{{"b", true}},
+		Peers: []Peer{{"b", true}}, Warnings: []string{"tls_reload"},
 		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now.Add(-time.Minute),
 			Anchor: now.Add(time.Minute)},
 		Site: "a", Sites: []kms.Site{{Name: "a"}}, Accounts: []AccountUse{{"1", "a", 1}},
 		Limits:       []limits.Use{limits.Users.Use(1)},
 		KMIPClients:  []KMIPClient{{"1", "db", now, now}},
 		Approvals:    &ceremony.ApprovalStatus{},
-		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 3, 4}},
+		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 5, 6, 3, 4}},
 		Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
 	got := gathered(t, node(s))
 	for i := range stateMetrics {

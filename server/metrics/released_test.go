@@ -28,7 +28,7 @@ func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 		Scheduler:   []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
 		Approvals:    &ceremony.ApprovalStatus{},
 		Audit:        Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now},
-		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 3, 4}},
+		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 5, 6, 3, 4}},
 		Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
 	m.Request(kms.OpEncrypt, "rest", "", time.Millisecond)
 	m.Used(kms.OpEncrypt, kms.SymmetricDefault, "key")

@@ -42,6 +42,7 @@ type State struct {
 	Peers       []Peer
 
 	DataDirMissing bool
+	Warnings       []string // the distinct codes in the health response
 
 	Queues    []Queue
 	Scheduler []Due
@@ -185,6 +186,8 @@ type Disk struct {
 	Directory string // "data", "audit", or "audit:" followed by the path of another audit directory
 	Free      uint64 // bytes available to the node
 	Size      uint64
+	// Inodes is 0 if the file system does not count them.
+	Inodes, FreeInodes uint64
 	// Left is the number of seconds until the disk is full at the current rate. It is +Inf if the disk is not filling,
 	// and NaN if the rate is not known yet.
 	Left float64

@@ -4,6 +4,7 @@ import (
 	"io"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -24,3 +25,6 @@ func Fsck(dir string) (Report, error) {
 
 // Space returns the free and total bytes of the file system that holds a directory.
 func Space(dir string) (free, size uint64, err error) { return storage.Space(dir) }
+
+// Inodes returns the free and total inodes of the file system that holds dir. Both are 0 if it does not count them.
+func Inodes(dir string) (free, total uint64) { return platform.Inodes(dir) }

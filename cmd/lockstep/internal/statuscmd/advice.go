@@ -3,6 +3,8 @@ package statuscmd
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"os"
 	"slices"
 	"time"
 
@@ -69,6 +71,10 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		return nil, err
 	}
 	r.Profile, _, _ = a.Profile()
+	r.LacksBackups = func(dir string) bool {
+		files, err := os.ReadDir(dir)
+		return len(files) == 0 && !errors.Is(err, fs.ErrPermission)
+	}
 	d := &doctor{Diagnosis: Diagnosis{Report: r}}
 	if hidden := c.addSites(ctx, r); hidden != "" {
 		r.Unchecked = append(r.Unchecked, hidden)

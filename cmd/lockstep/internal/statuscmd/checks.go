@@ -71,8 +71,37 @@ const quorumPatience = 2 * time.Second
 
 var errNoQuorum = errors.New("the cluster is unavailable")
 
+// electionPatience is longer than an election takes.
+const electionPatience = 3 * time.Second
+
 // run runs one check. It returns errNoQuorum if the other checks would fail too.
 func (d *doctor) run(ctx context.Context, check func(context.Context, *doctor) error) error {
+	before := *d.Report
+	err := d.runOnce(ctx, check)
+	if !missesQuorum(err) {
+		return err
+	}
+
+	select {
+	case <-time.After(electionPatience):
+	case <-ctx.Done():
+		return err
+	}
+	d.Report.Findings, d.Report.Unchecked = before.Findings, before.Unchecked // The check would add them again.
+	d.status, d.statusErr = nil, nil
+	if err = d.runOnce(ctx, check); missesQuorum(err) {
+		d.Report.Warn(status.QuorumMissed, cli.OneLine(err))
+		return errNoQuorum
+	}
+	return err
+}
+
+func missesQuorum(err error) bool {
+	code := kms.CodeOf(err)
+	return code == kms.CodeNoQuorum || code == kms.CodeCannotConfirm
+}
+
+func (d *doctor) runOnce(ctx context.Context, check func(context.Context, *doctor) error) error {
 	if d.Report.MayLackQuorum() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, quorumPatience)
@@ -102,7 +131,7 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 			blocked = err
 		}
 		if kms.CodeOf(err) == kms.CodeUnauthenticated { // More failures would only trigger the node's back-off.
-			blocked = errors.New("no valid credentials")
+			blocked = errors.New("no valid credentials. " + cli.LostCredentialAdvice)
 		}
 		if err != nil {
 			d.Report.Skip(c.name, cli.OneLine(err))

@@ -81,6 +81,9 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		if status.LacksDataDir(h) {
 			add("%s has lost its data directory, so take a backup and run 'lockstep doctor'", h.Name)
 		}
+		if status.IsStalled(h) {
+			add("%s is the leader, but commits no changes, so run 'lockstep doctor'", h.Name)
+		}
 		if !h.CanServeCrypto || !h.CanWrite {
 			add("%s is not fully available (%s)", h.Name, cmp.Or(h.Reason, "no leader"))
 		} else if h.Members == 0 && members == nil {

@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,17 +40,19 @@ func judgeTrails(ctx context.Context, d *doctor) error {
 	if away > 0 {
 		r.Skip("the audit files of "+text.Count(away, "node"), "down or sealed")
 	}
-	silent := 0
+	which := ""
 	for range 2 { // Try twice, because a busy node may respond late once.
 		found, err := to.LookupEvents(ctx, &kms.LookupEventsRequest{Limit: 1})
 		if err != nil {
 			return err
 		}
-		if silent = found.SilentNodes - away; silent <= 0 {
+		silent := found.SilentNodes - away
+		if silent <= 0 {
 			return nil
 		}
+		which = cmp.Or(strings.Join(found.UnreadableNodes, ", "), strconv.Itoa(silent)) // Release 7 names none.
 	}
-	r.Warn(status.AuditUnreadable, silent)
+	r.Warn(status.AuditUnreadable, which)
 	return nil
 }
 
@@ -57,7 +60,7 @@ func judgeTrails(ctx context.Context, d *doctor) error {
 // somebody still had a share at that time.
 var shareEvents = []string{"SubmitUnsealShare", "CreateRootAccessKey", kms.OpRekeyFinish.Name, kms.OpAddAutoUnseal.Name}
 
-// judgeRekey warns if a rekey has been waiting for its new shares for long.
+// judgeRekey warns if a rekey has been waiting for its new shares for long, or only waits to be finished.
 func judgeRekey(ctx context.Context, r *status.Report, to *client.Client) error {
 	s, err := to.RekeyStatus(ctx)
 	if err == nil && s.Pending != nil && len(s.Pending.Missing) > 0 &&
@@ -67,6 +70,9 @@ func judgeRekey(ctx context.Context, r *status.Report, to *client.Client) error 
 			missing[i] = strconv.Itoa(n)
 		}
 		r.Warn(status.RekeyUnproved, s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
+	}
+	if err == nil && s.Pending != nil && len(s.Pending.Missing) == 0 {
+		r.Warn(status.RekeyUnfinished, s.Pending.CreatedAt.Format(time.DateOnly))
 	}
 	if err != nil || s.Discard == nil {
 		return err

@@ -1,0 +1,26 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+)
+
+// IsStalled reports whether a leader commits nothing, although the nodes accept writes.
+func IsStalled(h *wire.HealthAnswer) bool { return hasWarning(h, wire.WarningWritesStalled) }
+
+// judgeStall advises a restart only if every member has shown that the others could elect a leader.
+func (r *Report) judgeStall(h *wire.HealthAnswer, text string) {
+	c := r.census()
+	isAtRisk := func(n *Reported) bool {
+		o := n.Health
+		return o == nil || o.UnreachablePeers == nil || len(*o.UnreachablePeers) > 0 || LacksDataDir(o) ||
+			(o.Name != h.Name && o.Reason != "")
+	}
+
+	if c.voters >= 3 && len(c.current) >= c.members && !slices.ContainsFunc(r.Nodes, isAtRisk) {
+		r.Warn(stalledRestartable, h.Name, text)
+	} else {
+		r.Warn(stalled, h.Name, text)
+	}
+}
