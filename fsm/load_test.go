@@ -60,7 +60,7 @@ func TestRefusedLoadLearnsTheWholeSize(t *testing.T) {
 	}
 }
 
-func TestSizeCountsOnlyPoliciesAsDecrypted(t *testing.T) {
+func TestSizeCountsPoliciesButNotSecretsAsDecrypted(t *testing.T) {
 	n := newNode(t)
 	write := func(kind Kind, revision uint64, size int) Write {
 		w := key("a", revision)

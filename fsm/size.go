@@ -10,8 +10,8 @@ const (
 // Size is the amount of data in a state or a snapshot.
 type Size struct {
 	Bytes, Records int64
-	// Decrypted is the part of Bytes that is policies, which an unsealed node holds a second time. It leaves out the
-	// first usualBody bytes of each record, which estimates count per record.
+	// Decrypted is the part of Bytes that an unsealed node holds a second time: policies, descriptions, tags and
+	// grants. It leaves out the first usualBody bytes of each record, which estimates count per record.
 	Decrypted int64
 }
 
@@ -19,10 +19,11 @@ const usualBody = 300
 
 // DecryptedBytes returns what a body of the given size adds to Size.Decrypted.
 func DecryptedBytes(kind Kind, body int) int64 {
-	if kind != KindPolicy && kind != KindManagedPolicy && kind != KindIdentity {
-		return 0
+	switch kind {
+	case KindPolicy, KindManagedPolicy, KindIdentity, KindKey, KindGrant: // Secrets and KMIP values are not kept.
+		return int64(max(0, body-usualBody))
 	}
-	return int64(max(0, body-usualBody))
+	return 0
 }
 
 func (e *entry) decryptedBytes(kind Kind) int64 {

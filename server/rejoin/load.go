@@ -57,7 +57,7 @@ func (r *run) load(ctx context.Context, s *state) (*loaded, error) {
 	state, m, err := archive.LoadStream(backup, how)
 	switch {
 	case errors.Is(err, fsm.ErrNoRoom):
-		return nil, r.noRoomError(s, r.Name, room.Limit(), room.Load())
+		return nil, r.noRoomError(s, r.Name, memory.Expect(r.FSM.View().Size()), room.Limit(), room.Load())
 	case err != nil:
 		return nil, cmp.Or(backup.failure(), err)
 	case m.Epoch != s.reach().Epoch || m.Index != s.reach().Index:
@@ -104,24 +104,26 @@ func (r *run) checkMembersHaveRoom(ctx context.Context, s *state, l fsm.Load) er
 	members, _ := r.Budgets(ctx)
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if limit := members[name].LimitToAdd(l.Lacked); limit > 0 && name != r.Name {
-			return r.noRoomError(s, name, limit, l)
+			return r.noRoomError(s, name, members[name], limit, l)
 		}
 	}
 	return nil
 }
 
-// noRoomError also gives the cost of merging the directories. That needs less only if their states differ.
-func (r *run) noRoomError(s *state, node string, limit int64, l fsm.Load) error {
-	budget := memory.Expect(r.FSM.View().Size())
-	budget.Used += memory.CostOf(l.Lacked)
-	cost := "That fits into the present limit of node " + r.Name
-	if other := budget.LimitToRestore(l.Whole); other > 0 {
-		cost = fmt.Sprintf("That needs up to %d MiB on every member", other>>20)
-	}
+// noRoomError also gives the cost of merging the directories. That needs less only if their states differ. A node that
+// has rejoined is a member again, and must not be stopped.
+func (r *run) noRoomError(s *state, node string, budget memory.Budget, limit int64, l fsm.Load) error {
+	message := "Reading the state of node " + s.node + " " + needsLimit(node, limit) + ", and try again."
+	if s.isRunning() {
+		message += " Alternatively, stop each returning node, move its data directory aside, and run 'lockstep " +
+			"operator snapshot merge DIR --repeat-revocations' before you start it again."
 
-	return kms.Errorf(kms.CodeLimitExceeded, "Reading the state of node %s %s, and try again. Alternatively, stop each "+
-		"returning node, move its data directory aside, and merge it: 'lockstep operator snapshot merge DIR "+
-		"--repeat-revocations'. %s.", s.node, needsLimit(node, limit), cost).WithCause(fsm.ErrNoRoom)
+		budget.Used += memory.CostOf(l.Lacked)
+		if other := budget.LimitToRestore(l.Whole); other > 0 {
+			message += fmt.Sprintf(" That needs up to %d MiB on every member.", other>>20)
+		}
+	}
+	return kms.Errorf(kms.CodeLimitExceeded, "%s", message).WithCause(fsm.ErrNoRoom)
 }
 
 func needsLimit(node string, limit int64) string {

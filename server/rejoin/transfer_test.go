@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -80,7 +81,11 @@ func TestRejoinNeedsRoomOnEveryMember(t *testing.T) {
 	}
 
 	check(t, adding(50*mib))
-	wantRefusal(t, adding(60*mib), "192 MiB on node c")
+	err := adding(60 * mib)
+	wantRefusal(t, err, "192 MiB on node c")
+	if strings.Contains(err.Error(), "stop") {
+		t.Errorf("got %v, want no advice to stop a node that may have rejoined", err)
+	}
 }
 
 func TestOnlyUnsharedRecordsNeedMemory(t *testing.T) {
