@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -141,12 +142,15 @@ func (n *node) auditFailure() string {
 	if !n.audit.Blocked() {
 		return ""
 	}
+
+	var failures []string
 	for _, s := range n.audit.Stats().Sinks {
 		if errno, ok := errors.AsType[syscall.Errno](s.LastError); ok {
-			return "an audit sink fails with: " + errno.Error()
+			kind, _, _ := strings.Cut(s.Name, ":")
+			failures = append(failures, "an audit sink ("+kind+") fails with: "+errno.Error())
 		}
 	}
-	return ""
+	return strings.Join(failures, ", and ")
 }
 
 // checkAuditFiles predicts the warnings or the error that a start would give for the audit files. It only reads them.

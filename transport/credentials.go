@@ -28,8 +28,8 @@ func CheckNode(name string, cert tls.Certificate, cas *x509.CertPool) error {
 			return fmt.Errorf("this node's certificate: %w", err)
 		}
 		if found != name {
-			return fmt.Errorf("this node's certificate names node %q, but the node is %q: check the name setting first, "+
-				"because the configuration may be a copy of another node's", found, name)
+			return fmt.Errorf("this node's certificate names node %q, but the node is %q: check the name setting "+
+				"first, because the configuration may be a copy of another node's", found, name)
 		}
 	}
 	return nil

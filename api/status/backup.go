@@ -74,7 +74,7 @@ func (r *Report) judgeClusterBackups() {
 		if h != nil && h.Initialized && !n.LeftBehind && !IsQuarantined(h) {
 			current = append(current, h)
 		}
-		waits = waits || h != nil && h.Backup != nil && h.Backup.AwaitsRelease
+		waits = waits || (h != nil && h.Backup != nil && h.Backup.AwaitsRelease)
 	}
 	if waits {
 		r.Warn(backupHeld)

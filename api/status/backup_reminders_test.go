@@ -67,7 +67,8 @@ func TestFoundBackupsAreRestoredOnlyIntoAnEmptyCluster(t *testing.T) {
 	if got := fmt.Sprint(judgeBackupsOf(empty).rendered()); !strings.Contains(got, "snapshot restore /srv") {
 		t.Error(got)
 	}
-	if got := fmt.Sprint(judgeBackupsOf(empty, servingWith(nil)).rendered()); strings.Contains(got, "snapshot restore") {
+	got := fmt.Sprint(judgeBackupsOf(empty, servingWith(nil)).rendered())
+	if strings.Contains(got, "snapshot restore") {
 		t.Error(got)
 	}
 }

@@ -103,9 +103,9 @@ var (
 		". Only if the disks are lost: 'lockstep operator snapshot restore {file} --unseal'. A new cluster needs its " +
 		"own backup.to")
 	notRestoredHere = notInitialized.advising("the backup destination (backup.to) already has backups, so " +
-		checkVolumes + ". Only if the disks are lost, copy {path} from node {holder} to this machine. For a container: " +
-		"'docker cp CONTAINER:{path}/. saved-backups'. Then run 'lockstep operator snapshot restore saved-backups " +
-		"--unseal'. A new cluster needs its own backup.to").like(notRestored)
+		checkVolumes + ". Only if the disks are lost, copy {path} from node {holder} to this machine. For a " +
+		"container: 'docker cp CONTAINER:{path}/. saved-backups'. Then run 'lockstep operator snapshot restore " +
+		"saved-backups --unseal'. A new cluster needs its own backup.to").like(notRestored)
 	siteAlone = notInitialized.advising("if another site has the cluster's keys, add its nodes to the peers setting " +
 		"at this site, and start these nodes again with new data directories. If all disks were lost, restore a " +
 		"backup. Only if this is a new cluster: 'lockstep operator init'")
@@ -123,8 +123,8 @@ var (
 		"exist, and start any stopped node. If the data is lost, keep all nodes running, and run 'lockstep operator " +
 		"failover --unseal'")
 	disconnected = noLeader.advising("most voters are running, so wait a few seconds for an election. If none " +
-		"follows and no node says why, check the network between them. If their addresses changed, update peers in each " +
-		"node's configuration, and restart it")
+		"follows and no node says why, check the network between them. If their addresses changed, update peers " +
+		"in each node's configuration, and restart it")
 	siteNoLeader = noLeader.advising("if only the link is down, wait for it. If the voting site is lost, make sure " +
 		"that it stays off, and let the surviving site take over: 'lockstep operator site failover SITE --unseal'")
 	leaders = kind(Problem, "leaders", "more than one node claims to be the leader: {leaders}",
@@ -139,9 +139,9 @@ var (
 	stalled = kind(Problem, "writes_stalled", "{node}: {message}",
 		"do not restart a node: the others may be unable to elect a leader, and would then stop decrypting too. "+
 			findStall+". With the addresses of all members, this command says when a restart is safe")
-	stalledRestartable = stalled.advising("restarting {node} is safe: the other voters can reach each other, and no " +
-		"pending change was acknowledged. Unseal it afterward. A restart may not remove the cause. " +
-		findStall).like(stalled)
+	stalledRestartable = stalled.advising("restarting {node} is safe in this order: stop it, wait until 'lockstep " +
+		"status' shows another leader, then start and unseal it. No pending change was acknowledged. A restart may " +
+		"not remove the cause. " + findStall).like(stalled)
 	QuorumMissed = kind(Problem, "no_quorum", "the nodes report a leader, but requests keep failing: {error}",
 		"read the leader's log, and check the network between the nodes, including its MTU. Do not restart a node "+
 			"until 'lockstep health --all' succeeds")
@@ -447,7 +447,8 @@ var (
 	configReminder  = kind(Reminder, "config", "{message}", configuration.Advice)
 	certificateFile = certificate.saying("{message}")
 	AuditDamage     = kind(Problem, "audit_damage", "{message}",
-		"keep the file and any copies of its records in other sinks; to check it again: 'lockstep audit verify --partial FILE'")
+		"keep the file and any copies of its records in other sinks; to check it again: "+
+			"'lockstep audit verify --partial FILE'")
 )
 
 // The items of docs/deploy/checklist.md.

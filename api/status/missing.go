@@ -207,7 +207,7 @@ func (r *Report) adviseFormerMembers(members []kms.Member) {
 
 	cause := noMember.With("", text.ShellWord(cmp.Or(r.Profile, "PROFILE")), text.ShellWord(strings.Join(addrs, ",")))
 	for i, f := range r.Findings {
-		if f.is(unreachable, needed, formerAddress) || f.Subject != "" && slices.Contains(removed, f.Subject) {
+		if f.is(unreachable, needed, formerAddress) || (f.Subject != "" && slices.Contains(removed, f.Subject)) {
 			r.Findings[i].attribute(cause)
 		}
 	}

@@ -55,7 +55,8 @@ func TestAdviceForMissingNodes(t *testing.T) {
 	}
 	r, members := &Report{}, voters("a", "b")
 	members[1].Healthy = false
-	if r.JudgeMembers(members); checks(r.rendered()) != "bearing" || strings.Contains(r.rendered()[0].Advice, "allow") {
+	r.JudgeMembers(members)
+	if checks(r.rendered()) != "bearing" || strings.Contains(r.rendered()[0].Advice, "allow") {
 		t.Errorf("without a majority: %v", r.rendered())
 	}
 }
@@ -64,7 +65,8 @@ func TestUnaskedMembers(t *testing.T) {
 	r := judgeWithFailingNode(&wire.HealthAnswer{Name: "a", Initialized: true, Leader: true, Sealed: true}, "refused")
 	members := voters("a", "b", "c", "d", "e")
 	members[0].Sealed, members[1].Healthy, members[2].Healthy, members[3].Sealed = true, false, false, true
-	if r.JudgeUnasked(members); checks(r.rendered()) != "sealed unreachable unwell sealed" {
+	r.JudgeUnasked(members)
+	if checks(r.rendered()) != "sealed unreachable unwell sealed" {
 		t.Errorf("%v", r.rendered())
 	}
 }

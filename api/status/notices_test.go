@@ -70,7 +70,7 @@ func TestNotices(t *testing.T) {
 				r.JudgeCollected(console)
 				fails := days <= tt.problem && (readable != nil || h.Warnings != nil)
 				got := r.rendered()
-				if len(got) != len(console.Findings)-1 || len(got) > 0 && isReminder(got[0]) == fails {
+				if len(got) != len(console.Findings)-1 || (len(got) > 0 && isReminder(got[0]) == fails) {
 					t.Fatalf("%s, %d days, token %v: %v", name, days, readable != nil, got)
 				}
 				if readable == nil && (len(r.Unchecked) != 1 || strings.Contains(r.Unchecked[0], "disks")) {

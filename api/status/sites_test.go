@@ -74,7 +74,8 @@ func TestFindingsAboutSites(t *testing.T) {
 
 func TestASiteThatIsCutOffDoesNotJudgeTheVoters(t *testing.T) {
 	r := &Report{Sites: &kms.SitesAnswer{}}
-	if r.JudgeMembers([]kms.Member{{Name: "x", Site: "a", Voter: true}}); len(r.rendered()) > 0 {
+	r.JudgeMembers([]kms.Member{{Name: "x", Site: "a", Voter: true}})
+	if len(r.rendered()) > 0 {
 		t.Error(r.rendered())
 	}
 }
@@ -82,7 +83,8 @@ func TestASiteThatIsCutOffDoesNotJudgeTheVoters(t *testing.T) {
 func TestVotesAfterASwitchoverAreNoProblem(t *testing.T) {
 	r, members := &Report{}, voters("x", "y", "z")
 	members[0].Replica, members[0].Site = true, "b"
-	if r.JudgeMembers(append(members, kms.Member{Name: "w", Site: "a", Standby: true})); len(r.rendered()) > 0 {
+	r.JudgeMembers(append(members, kms.Member{Name: "w", Site: "a", Standby: true}))
+	if len(r.rendered()) > 0 {
 		t.Error(r.rendered())
 	}
 }

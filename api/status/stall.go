@@ -17,8 +17,14 @@ func (r *Report) judgeStall(h *wire.HealthAnswer, text string) {
 		return o == nil || o.UnreachablePeers == nil || len(*o.UnreachablePeers) > 0 || LacksDataDir(o) ||
 			(o.Name != h.Name && o.Reason != "")
 	}
+	voting := map[string]bool{}
+	for _, n := range r.Nodes {
+		if n.Health != nil && n.Health.Votes && n.Health.Name != h.Name {
+			voting[n.Health.Name] = true
+		}
+	}
 
-	if c.voters >= 3 && len(c.current) >= c.members && !slices.ContainsFunc(r.Nodes, isAtRisk) {
+	if len(voting) > c.voters/2 && len(c.current) >= c.members && !slices.ContainsFunc(r.Nodes, isAtRisk) {
 		r.Warn(stalledRestartable, h.Name, text)
 	} else {
 		r.Warn(stalled, h.Name, text)

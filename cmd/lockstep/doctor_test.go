@@ -26,7 +26,8 @@ func TestAdviceCanBeTyped(t *testing.T) {
 	seen, all := 0, map[string]string{}
 	for i, k := range status.Kinds {
 		f := k.With()
-		f.Args = map[string]string{"rejoin": "lockstep operator site rejoin SITE", "give_up": "--give-up a", "addr_flag": ""}
+		f.Args = map[string]string{"rejoin": "lockstep operator site rejoin SITE", "give_up": "--give-up a",
+			"addr_flag": ""}
 		all[fmt.Sprint(k.Check, " ", i)] = f.Advice() + status.Steps([]status.Finding{f})[0].Advice
 	}
 	for _, end := range operatorcmd.DestructionAdvice {

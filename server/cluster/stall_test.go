@@ -10,7 +10,10 @@ import (
 func TestOnlyEntriesWithoutProgressAreStalled(t *testing.T) {
 	type intake = consensus.Intake
 	fixed := func(uint64) (commit, last uint64) { return 10, 11 }
-	silent := func(uint64) intake { return intake{Last: 10} }
+	queuing := func(s uint64) (commit, last uint64) { return 10, 11 + s }
+	ahead := func(uint64) (commit, last uint64) { return 500, 501 }
+	receiving := func(bytes uint64) intake { return intake{Last: 10, Incoming: int64(bytes)} }
+	silent := func(uint64) intake { return receiving(0) }
 
 	for name, row := range map[string]struct {
 		leader  func(second uint64) (commit, last uint64)
@@ -20,12 +23,12 @@ func TestOnlyEntriesWithoutProgressAreStalled(t *testing.T) {
 		"idle":              {func(uint64) (uint64, uint64) { return 10, 10 }, silent, false},
 		"busy":              {func(s uint64) (uint64, uint64) { return s, s + 5 }, silent, false},
 		"nothing arrives":   {fixed, silent, true},
-		"writes queue up":   {func(s uint64) (uint64, uint64) { return 10, 11 + s }, silent, true},
-		"slow link":         {fixed, func(s uint64) intake { return intake{Last: 10, Incoming: int64(s) << 13} }, false},
-		"only heartbeats":   {fixed, func(s uint64) intake { return intake{Last: 10, Incoming: int64(s)} }, true},
-		"failing retries":   {fixed, func(s uint64) intake { return intake{Last: 10, Incoming: int64(s%12) << 13} }, true},
-		"voter catches up":  {func(uint64) (uint64, uint64) { return 500, 501 }, func(s uint64) intake { return intake{Last: s} }, false},
-		"minority keeps up": {func(s uint64) (uint64, uint64) { return 10, 11 + s }, func(s uint64) intake { return intake{Last: 11 + s} }, true},
+		"writes queue up":   {queuing, silent, true},
+		"slow link":         {fixed, func(s uint64) intake { return receiving(s << 13) }, false},
+		"only heartbeats":   {fixed, receiving, true},
+		"failing retries":   {fixed, func(s uint64) intake { return receiving((s % 12) << 13) }, true},
+		"voter catches up":  {ahead, func(s uint64) intake { return intake{Last: s} }, false},
+		"minority keeps up": {queuing, func(s uint64) intake { return intake{Last: 11 + s} }, true},
 	} {
 		var p pending
 		for s := range uint64(60) {
@@ -40,7 +43,8 @@ func TestOnlyEntriesWithoutProgressAreStalled(t *testing.T) {
 		if got := p.isStalled(time.Minute); got != row.stalled {
 			t.Errorf("%s: got %t after a minute, want %t", name, got, row.stalled)
 		}
-		if p.observe(600, 600, time.Minute); p.isStalled(time.Minute) {
+		p.observe(600, 600, time.Minute)
+		if p.isStalled(time.Minute) {
 			t.Errorf("%s: still stalled after a commit", name)
 		}
 	}

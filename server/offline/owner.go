@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -21,7 +22,7 @@ const (
 	search    fs.FileMode = 0o1
 )
 
-// owner is the user that a data directory belongs to, which is taken to run the node.
+// owner is the user that a data directory or its parent belongs to, which is taken to run the node.
 type owner struct {
 	name   string
 	id     int
@@ -48,7 +49,7 @@ func CheckOwners(dir, auditFile string) (warnings []string) {
 		return nil
 	})
 	if len(data) > 0 {
-		warnings = append(warnings, o.warning(data, "-RH", dir))
+		warnings = append(warnings, o.warning(data, "-Rh", filepath.Clean(dir)+"/."))
 	}
 	if logs := o.unusableAuditFiles(auditFile); len(logs) > 0 {
 		warnings = append(warnings, o.warning(logs, "-h", logs...))
@@ -57,11 +58,13 @@ func CheckOwners(dir, auditFile string) (warnings []string) {
 }
 
 func ownerOf(dir string) (o owner, ok bool) {
-	info, err := os.Stat(dir)
-	if err != nil {
+	id, group := ownerIDs(dir)
+	if id == 0 { // A start as root may have created the directory, inside that of the service.
+		id, group = ownerIDs(filepath.Dir(filepath.Clean(dir)))
+	}
+	if isPerson := id >= 1000 && id < 60000; id == 0 || (isPerson && !isOwnedBy(dir, id)) {
 		return o, false
 	}
-	id, group := platform.Owner(info)
 
 	o = owner{name: strconv.Itoa(id), id: id, groups: []string{strconv.Itoa(group)}}
 	if u, err := user.LookupId(o.name); err == nil {
@@ -74,7 +77,21 @@ func ownerOf(dir string) (o owner, ok bool) {
 			o.groups = append(o.groups, strconv.Itoa(g))
 		}
 	}
-	return o, id != 0
+	return o, true
+}
+
+// ownerIDs returns those of root for a missing file.
+func ownerIDs(path string) (user, group int) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, 0
+	}
+	return platform.Owner(info)
+}
+
+func isOwnedBy(path string, user int) bool {
+	id, _ := ownerIDs(path)
+	return id == user
 }
 
 // may is true for the user's own files, whose modes a start as another user does not change.
@@ -93,11 +110,12 @@ func (o owner) may(path string, needed fs.FileMode) bool {
 }
 
 func (o owner) unusableAuditFiles(file string) (all []string) {
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() || strings.HasPrefix(file, "/dev/") {
+	info, err := os.Stat(file)
+	if file == "" || strings.HasPrefix(file, "/dev/") || (err == nil && !info.Mode().IsRegular()) {
 		return nil
 	}
 	dir := filepath.Dir(file)
-	if !o.may(dir, read|search) {
+	if !o.may(dir, read|search) || (errors.Is(err, fs.ErrNotExist) && !o.may(dir, readWrite)) {
 		all = append(all, dir)
 	}
 	if !o.may(file, readWrite) {
@@ -119,6 +137,6 @@ func (o owner) warning(files []string, flags string, targets ...string) string {
 	for _, path := range targets {
 		command += " " + text.ShellWord(path)
 	}
-	return fmt.Sprintf("user %s owns the data directory, but cannot use %s of another user, such as %s. If the node "+
-		"runs as %s, run as root: %s", o.name, text.Count(len(files), "file"), files[0], o.name, command)
+	return fmt.Sprintf("user %s cannot use %s of another user, such as %s. If the node runs as %s, run as root: %s",
+		o.name, text.Count(len(files), "file"), files[0], o.name, command)
 }

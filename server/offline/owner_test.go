@@ -15,7 +15,7 @@ import (
 
 func TestFilesOfRootAreFoundAndTheAdviceFreesThem(t *testing.T) {
 	need.Root(t, "give files to another user")
-	const service = 54321
+	const service = 64321
 	dir, logs := t.TempDir(), t.TempDir()
 	audit := filepath.Join(logs, "audit.jsonl")
 	err := errors.Join(os.Chown(dir, service, service), os.Chown(logs, service, service),
@@ -28,6 +28,8 @@ func TestFilesOfRootAreFoundAndTheAdviceFreesThem(t *testing.T) {
 
 	err = errors.Join(os.WriteFile(filepath.Join(dir, "raft.db"), nil, 0o644), os.Chown(audit, 0, 0),
 		os.WriteFile(filepath.Join(logs, "audit-20270101T000000.000Z.jsonl"), nil, 0o600))
+	outside := filepath.Join(logs, "other.log")
+	err = errors.Join(err, os.Symlink(outside, filepath.Join(dir, "link")))
 	got := CheckOwners(dir, audit)
 	if err != nil || len(got) != 2 || !strings.Contains(got[0], "raft.db") || !strings.Contains(got[1], "2 files") {
 		t.Fatalf("got %q and %v, want the data file and two audit files", got, err)
@@ -41,5 +43,13 @@ func TestFilesOfRootAreFoundAndTheAdviceFreesThem(t *testing.T) {
 	}
 	if got := CheckOwners(dir, audit); got != nil {
 		t.Errorf("got %q after following the advice", got)
+	}
+	if !isOwnedBy(outside, 0) {
+		t.Error("the advice gave away the target of a link")
+	}
+
+	inner := filepath.Join(dir, "data")
+	if err := os.Mkdir(inner, 0o700); err != nil || len(CheckOwners(inner, "")) != 1 {
+		t.Errorf("got %v and no warning for a data directory that root has created", err)
 	}
 }

@@ -130,7 +130,8 @@ func (a commands) cancelDeletion() *cobra.Command {
 	return a.keyCommand("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
 		cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion),
 		func(w io.Writer, answer *kms.KeyAnswer) {
-			if describeKey(w, answer); answer.Key.KeyState == kms.StateDisabled {
+			describeKey(w, answer)
+			if answer.Key.KeyState == kms.StateDisabled {
 				a.Say("The key is disabled. To use it again, run 'lockstep key enable " + answer.Key.KeyID + "'.")
 			}
 		})

@@ -17,7 +17,7 @@ import (
 const approvalsLevel = 5
 
 func judgeApprovals(ctx context.Context, d *doctor) error {
-	if l := d.Report.Level; d.Report.Approvals != nil || l != nil && l.Taken < approvalsLevel {
+	if l := d.Report.Level; d.Report.Approvals != nil || (l != nil && l.Taken < approvalsLevel) {
 		return nil
 	}
 	// The metrics do not distinguish approvals that are off from those that cannot be read.

@@ -21,7 +21,8 @@ func TestLocalBackupsAreNamed(t *testing.T) {
 		return &status.Reported{Node: status.Node{Health: &wire.HealthAnswer{Name: name, Backup: b}}}
 	}
 	r := &status.Report{Nodes: []*status.Reported{{}, node("a", nil), node("b", &ceremony.BackupAnswer{})}}
-	if judgeLocalBackups(r); r.Findings != nil {
+	judgeLocalBackups(r)
+	if r.Findings != nil {
 		t.Errorf("got %q, want no recommendation", texts(r))
 	}
 

@@ -78,7 +78,7 @@ const electionPatience = 3 * time.Second
 func (d *doctor) run(ctx context.Context, check func(context.Context, *doctor) error) error {
 	before := *d.Report
 	err := d.runOnce(ctx, check)
-	if !missesQuorum(err) {
+	if kms.CodeOf(err) != kms.CodeNoQuorum {
 		return err
 	}
 
@@ -89,16 +89,11 @@ func (d *doctor) run(ctx context.Context, check func(context.Context, *doctor) e
 	}
 	d.Report.Findings, d.Report.Unchecked = before.Findings, before.Unchecked // The check would add them again.
 	d.status, d.statusErr = nil, nil
-	if err = d.runOnce(ctx, check); missesQuorum(err) {
+	if err = d.runOnce(ctx, check); kms.CodeOf(err) == kms.CodeNoQuorum {
 		d.Report.Warn(status.QuorumMissed, cli.OneLine(err))
 		return errNoQuorum
 	}
 	return err
-}
-
-func missesQuorum(err error) bool {
-	code := kms.CodeOf(err)
-	return code == kms.CodeNoQuorum || code == kms.CodeCannotConfirm
 }
 
 func (d *doctor) runOnce(ctx context.Context, check func(context.Context, *doctor) error) error {
@@ -109,7 +104,7 @@ func (d *doctor) runOnce(ctx context.Context, check func(context.Context, *docto
 	}
 	err := check(ctx, d)
 	// An empty node's error advises a restore or init, without knowing the other nodes.
-	if kms.CodeOf(err) == kms.CodeNotInitialized || d.Report.MayLackQuorum() && cli.IsTransient(err) {
+	if kms.CodeOf(err) == kms.CodeNotInitialized || (d.Report.MayLackQuorum() && cli.IsTransient(err)) {
 		return errNoQuorum
 	}
 	return err
