@@ -12,12 +12,25 @@ import (
 // reads the first 4 MiB of each log, and skips lines that are not JSON, because some tests flood or damage a log.
 func (c *Cluster) checkAuditNames() {
 	for _, n := range c.Nodes {
-		for line := range bytes.Lines(readStart(n.file("audit.jsonl"), 4<<20)) {
+		if n.ownAudit == nil {
+			continue
+		}
+		log := readStart(n.file("audit.jsonl"), 4<<20)
+		for line := range bytes.Lines(log[min(*n.ownAudit, len(log)):]) {
 			if record := jsontext.Value(line); !record.IsValid() && record.IsValid(jsontext.AllowDuplicateNames(true)) {
 				c.TB.Errorf("an audit record of %s has a name twice: %s", n.Name, line)
 				break
 			}
 		}
+	}
+}
+
+// noteAuditStart notes where the records of this source tree begin. Earlier releases wrote some names twice.
+func (n *Node) noteAuditStart() {
+	if n.Binary != "" {
+		n.ownAudit = nil
+	} else if n.ownAudit == nil {
+		n.ownAudit = new(len(readStart(n.file("audit.jsonl"), 4<<20)))
 	}
 }
 

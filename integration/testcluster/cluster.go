@@ -70,6 +70,8 @@ type Node struct {
 	Config  config.Node
 	Binary  string // the binary that the next Start runs as a process; "" builds this source tree
 
+	ownAudit *int // see noteAuditStart
+
 	c       *Cluster
 	i       int
 	apiAddr string
@@ -254,6 +256,7 @@ func (n *Node) TryStart() error {
 	if err != nil {
 		return err
 	}
+	n.noteAuditStart()
 	if n.c.o.Processes {
 		return n.startProcess(log)
 	}
