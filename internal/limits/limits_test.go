@@ -25,7 +25,7 @@ var requestBounds = []string{
 	// Collections are in memory, and time out.
 	"Shares are being collected",
 	// The size of one backup. A node has its own reminder for the size of its state.
-	"%s a memory limit of",
+	"%s a memory limit of", "Reading the state of node",
 }
 
 func read(t *testing.T, path string) string {

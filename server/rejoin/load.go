@@ -113,17 +113,18 @@ func (r *run) checkMembersHaveRoom(ctx context.Context, s *state, l fsm.Load) er
 // noRoomError also gives the cost of merging the directories. That needs less only if their states differ. A node that
 // has rejoined is a member again, and must not be stopped.
 func (r *run) noRoomError(s *state, node string, budget memory.Budget, limit int64, l fsm.Load) error {
-	message := "Reading the state of node " + s.node + " " + needsLimit(node, limit) + ", and try again."
+	other := ""
 	if s.isRunning() {
-		message += " Alternatively, stop each returning node, move its data directory aside, and run 'lockstep " +
+		other = " Alternatively, stop each returning node, move its data directory aside, and run 'lockstep " +
 			"operator snapshot merge DIR --repeat-revocations' before you start it again."
 
 		budget.Used += memory.CostOf(l.Lacked)
-		if other := budget.LimitToRestore(l.Whole); other > 0 {
-			message += fmt.Sprintf(" That needs up to %d MiB on every member.", other>>20)
+		if needed := budget.LimitToRestore(l.Whole); needed > 0 {
+			other += fmt.Sprintf(" That needs up to %d MiB on every member.", needed>>20)
 		}
 	}
-	return kms.Errorf(kms.CodeLimitExceeded, "%s", message).WithCause(fsm.ErrNoRoom)
+	return kms.Errorf(kms.CodeLimitExceeded, "Reading the state of node %s %s, and try again.%s", s.node,
+		needsLimit(node, limit), other).WithCause(fsm.ErrNoRoom)
 }
 
 func needsLimit(node string, limit int64) string {
