@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"crypto/fips140"
 	"fmt"
 	"maps"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -68,10 +68,8 @@ func (n *node) metricsState() metrics.State {
 		Gossip: metrics.Gossip{Members: len(n.gossip.Members()), Score: n.gossip.Score()},
 	}
 	s.DataDirMissing = st.FilesMissing
-	for _, w := range *cmp.Or(health.Warnings, new([]wire.NodeWarning)) {
-		if !slices.Contains(s.Warnings, string(w.Code)) {
-			s.Warnings = append(s.Warnings, string(w.Code))
-		}
+	for _, code := range status.WarningCodes() {
+		s.Warnings = append(s.Warnings, metrics.Warning{Code: string(code), Active: status.HasWarning(&health, code)})
 	}
 	for _, r := range n.cluster.Reach() {
 		s.Peers = append(s.Peers, metrics.Peer{Name: r.Name, Reachable: r.Failure == ""})

@@ -45,8 +45,7 @@ func describeDialError(err error, prefix string) string {
 	case isDNS:
 		return "the DNS lookup failed"
 	case timedOut && errors.As(err, new(handshakeError)):
-		return "TCP connects, but the handshake timed out: the node may be frozen, or the network may drop packets " +
-			"that exceed its MTU"
+		return "TCP connects, but the handshake timed out: check the MTU, and whether the node or the link is busy"
 	case timedOut:
 		return "timed out"
 	case isErrno:

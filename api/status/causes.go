@@ -67,6 +67,7 @@ var causes = []cause{
 	{joining, []*Kind{bearing}, nil},
 	{topic: Unmerged},
 	{topic: backupAhead},
+	{topic: RekeyUnfinished},
 	{topic: nil},
 	// A release resumes deletions, so every other problem comes first.
 	{backupHeld, []*Kind{scheduleHeld}, nil},

@@ -154,7 +154,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
 		left := time.Unix(int64(Number(m)), 0).Sub(now)
 		// A node that warns of one expiring certificate warns of all of them.
-		if left < certificateProblem && !hasWarning(n.Health, wire.WarningCertificateExpiry) {
+		if left < certificateProblem && !HasWarning(n.Health, wire.WarningCertificateExpiry) {
 			r.Warn(certificate, name, Label(m, "certificate"), countOf(left.Hours()/24, "day"))
 		}
 	})

@@ -168,7 +168,7 @@ func (r *Report) membersIfAllRespond() (members []kms.Member) {
 	count := 0
 	for _, n := range r.Nodes {
 		h := n.Health
-		if h == nil || !h.Initialized || n.LeftBehind || IsQuarantined(h) || hasWarning(h, wire.WarningMembership) {
+		if h == nil || !h.Initialized || n.LeftBehind || IsQuarantined(h) || HasWarning(h, wire.WarningMembership) {
 			continue
 		}
 
@@ -195,7 +195,7 @@ func (r *Report) adviseFormerMembers(members []kms.Member) {
 		case slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == h.Name }):
 			addrs = append(addrs, n.Addr)
 			heard[h.Name] = true
-		case h.Initialized && !n.LeftBehind && !IsQuarantined(h) && hasWarning(h, wire.WarningMembership):
+		case h.Initialized && !n.LeftBehind && !IsQuarantined(h) && HasWarning(h, wire.WarningMembership):
 			removed = append(removed, h.Name)
 		}
 	}

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -42,6 +43,9 @@ var warningKinds = map[wire.WarningCode]*Kind{
 	wire.WarningDataDirMissing:    dataDirMissing,
 	wire.WarningWritesStalled:     stalled,
 }
+
+// WarningCodes returns the warning codes of this release.
+func WarningCodes() []wire.WarningCode { return slices.Sorted(maps.Keys(warningKinds))[1:] }
 
 var reasons = []*Kind{auditBlocked, clock, digestSplit, disk, noLease, noQuorum, notInitialized, quarantined,
 	sealConfig, sealedReason, stopping}

@@ -6,9 +6,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// IsStalled reports whether a leader commits nothing, although the nodes accept writes.
-func IsStalled(h *wire.HealthAnswer) bool { return hasWarning(h, wire.WarningWritesStalled) }
-
 // judgeStall advises a restart only if every member has shown that the others could elect a leader.
 func (r *Report) judgeStall(h *wire.HealthAnswer, text string) {
 	c := r.census()

@@ -14,7 +14,7 @@ const lowMemoryShare = 0.8
 func (r *Report) judgeStorage(n *Reported) {
 	s, h := n.Sample, n.Health
 	used, limit := s.Sum("lockstep_memory_used_bytes"), s.Sum("lockstep_memory_limit_bytes")
-	if hasWarning(h, wire.WarningMemoryLow) {
+	if HasWarning(h, wire.WarningMemoryLow) {
 		r.Warn(memoryFull, h.Name)
 	} else if limit > 0 && used > limit*lowMemoryShare {
 		r.Warn(memoryLow, h.Name, whole(used/1e6), whole(limit/1e6))
@@ -28,7 +28,7 @@ func (r *Report) judgeStorage(n *Reported) {
 			r.warnOnce(accountFull.With(Label(m, "account"), Label(m, "limit")))
 		}
 	})
-	if s == nil && hasWarning(h, wire.WarningAccountFull) {
+	if s == nil && HasWarning(h, wire.WarningAccountFull) {
 		r.warnOnce(someAccountFull.With())
 	}
 }

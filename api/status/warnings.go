@@ -8,7 +8,7 @@ import (
 )
 
 // LacksDataDir reports whether a restart would lose a node's data.
-func LacksDataDir(h *wire.HealthAnswer) bool { return hasWarning(h, wire.WarningDataDirMissing) }
+func LacksDataDir(h *wire.HealthAnswer) bool { return HasWarning(h, wire.WarningDataDirMissing) }
 
 // judgeDataDir also applies to a node that was left behind, because it may have the only copy of some keys.
 func (r *Report) judgeDataDir(h *wire.HealthAnswer) {
@@ -19,7 +19,8 @@ func (r *Report) judgeDataDir(h *wire.HealthAnswer) {
 	}
 }
 
-func hasWarning(h *wire.HealthAnswer, code wire.WarningCode) bool {
+// HasWarning reports whether a node of any release has a warning with this code.
+func HasWarning(h *wire.HealthAnswer, code wire.WarningCode) bool {
 	return slices.ContainsFunc(warningsOf(h), func(w wire.NodeWarning) bool { return w.Code == code })
 }
 

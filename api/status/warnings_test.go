@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -46,12 +45,10 @@ func TestEveryWarningCodeIsKnownAndDocumented(t *testing.T) {
 		}
 	}
 	slices.Sort(declared)
-	if got := knownWarnings(); !slices.Equal(declared, got) {
+	if got := WarningCodes(); !slices.Equal(declared, got) {
 		t.Errorf("warningKinds has %v, want %v", got, declared)
 	}
 }
-
-func knownWarnings() []wire.WarningCode { return slices.Sorted(maps.Keys(warningKinds))[1:] }
 
 func TestCodeDecidesTheAdvice(t *testing.T) {
 	for code, k := range map[wire.WarningCode]*Kind{
@@ -78,7 +75,7 @@ lockstep_certificate_not_after_timestamp_seconds{certificate="api"} 86400
 	if err != nil {
 		t.Fatal(err)
 	}
-	codes := append([]wire.WarningCode{"future"}, knownWarnings()...)
+	codes := append([]wire.WarningCode{"future"}, WarningCodes()...)
 	for _, first := range codes {
 		for _, second := range codes {
 			if got := findingsOf(warnedOf(first, second), nil); first != second && len(got) != 2 {

@@ -24,7 +24,7 @@ func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 		Site: "a", Sites: []kms.Site{{Name: "a"}}, Accounts: []AccountUse{{"1", "a", 1}},
 		Limits:      []limits.Use{limits.Users.Use(1)},
 		Peers:       []Peer{{"b", true}},
-		Warnings:    []string{"tls_reload"},
+		Warnings:    []Warning{{"tls_reload", true}},
 		KMIPClients: []KMIPClient{{"1", "db", now, now}},
 		Scheduler:   []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
 		Approvals:    &ceremony.ApprovalStatus{},

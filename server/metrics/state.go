@@ -42,7 +42,7 @@ type State struct {
 	Peers       []Peer
 
 	DataDirMissing bool
-	Warnings       []string // the distinct codes in the health response
+	Warnings       []Warning
 
 	Queues    []Queue
 	Scheduler []Due
@@ -193,6 +193,12 @@ type Disk struct {
 	Left float64
 	// SustainedLeft is like Left, at the rate that is typical of the last week.
 	SustainedLeft float64
+}
+
+// Warning says whether the health response has a warning with this code.
+type Warning struct {
+	Code   string
+	Active bool
 }
 
 // Peer says whether this node can open new connections to another member.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -81,7 +82,7 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		if status.LacksDataDir(h) {
 			add("%s has lost its data directory, so take a backup and run 'lockstep doctor'", h.Name)
 		}
-		if status.IsStalled(h) {
+		if status.HasWarning(h, wire.WarningWritesStalled) {
 			add("%s is the leader, but commits no changes, so run 'lockstep doctor'", h.Name)
 		}
 		if !h.CanServeCrypto || !h.CanWrite {
