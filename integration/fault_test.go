@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -241,6 +242,7 @@ func memberID(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) string 
 // TestAuditRefusal makes the audit file unwritable. The operation must be refused without revealing a result, and the
 // node must recover by itself.
 func TestAuditRefusal(t *testing.T) {
+	need.Linux(t, "/dev/full")
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(i int, cfg *config.Node) {
 		cfg.Audit.File = filepath.Join(filepath.Dir(cfg.DataDir), "audit", "audit.jsonl")

@@ -34,8 +34,8 @@ func TestRsyslog(t *testing.T) {
 	n, dir, addr := c.Nodes[0], t.TempDir(), freeport.Addr(t)
 	_, port, _ := net.SplitHostPort(addr)
 	local := strings.NewReplacer("logs.example.com:6514", addr, `port="6514"`, `address="127.0.0.1" port="`+port+`"`,
-		"/etc/lockstep/logs-ca.pem", c.CACert(), "/etc/rsyslog/ca.pem", c.CACert(), "/etc/lockstep", n.Dir,
-		"/etc/rsyslog/logs", n.Dir+"/node", "/var/log", dir, "/mnt", dir, "kms1", n.Name,
+		"/etc/lockstep/logs-ca.pem", c.CACert(), "/etc/rsyslog.d/ca.pem", c.CACert(), "/etc/lockstep", n.Dir,
+		"/etc/rsyslog.d/logs", n.Dir+"/node", "/var/log", dir, "/mnt", dir, "kms1", n.Name,
 		"/usr/libexec/lockstep/archive-audit.sh", "sh ../deploy/archive-audit.sh")
 	code := func(section string, block int) string {
 		return local.Replace(manual.Blocks(t, docs+"operations/audit.md", section)[block])
@@ -57,8 +57,10 @@ func TestRsyslog(t *testing.T) {
 	n.Config.Audit.MaxSize = 1 << 20
 	n.Configure(n.Config)
 	check(t, os.WriteFile(dir+"/rsyslog.conf", []byte(code(sending, 1)), 0o600))
+	// Ubuntu's AppArmor profile for the installed path would deny the temporary directory.
+	check(t, exec.Command("cp", "/usr/sbin/rsyslogd", dir).Run())
 	startRsyslog := func() *launch.Process {
-		p, err := launch.Start(exec.Command("/usr/sbin/rsyslogd", "-n", "-iNONE", "-f", dir+"/rsyslog.conf"))
+		p, err := launch.Start(exec.Command(dir+"/rsyslogd", "-n", "-iNONE", "-f", dir+"/rsyslog.conf"))
 		check(t, err)
 		t.Cleanup(p.Kill)
 		return p

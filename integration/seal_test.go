@@ -23,6 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -331,6 +332,7 @@ func search(t *testing.T, path string, canaries map[string][]byte) {
 // TestMemoryIsProtected checks the kernel's status of a node process: pages are locked, and other processes of the same
 // user cannot read its memory.
 func TestMemoryIsProtected(t *testing.T) {
+	need.Linux(t, "/proc")
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Processes: true})
 	pid := c.Nodes[0].PID()

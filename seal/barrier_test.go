@@ -15,6 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -268,6 +269,7 @@ func TestKeysAreInLockedMemory(t *testing.T) {
 
 func lockedMemory(t *testing.T) string {
 	t.Helper()
+	need.Linux(t, "/proc")
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		t.Fatal(err)

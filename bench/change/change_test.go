@@ -9,6 +9,7 @@ import (
 
 func runCases(t *testing.T, cases ...string) *servers {
 	t.Helper()
+	need.Linux(t, "/proc")
 	s := &servers{ctx: t.Context(), dir: t.TempDir(), options: options{rounds: 1, changes: 2, versions: 3,
 		basePort: testports.Base(t), cases: cases}}
 	t.Cleanup(s.stop)

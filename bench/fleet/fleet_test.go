@@ -25,6 +25,7 @@ func must(t *testing.T, err error) {
 
 // The modes share one cluster, because starting it takes most of the time.
 func TestModes(t *testing.T) {
+	need.Linux(t, "/proc")
 	ctx := t.Context()
 	dir := t.TempDir()
 	must(t, launch.Build(ctx, dir, "cmd/lockstep"))

@@ -6,7 +6,6 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"syscall"
 	"time"
 )
 
@@ -70,7 +69,7 @@ func MeasureFsync(dir string, n int) (_ Summary, err error) {
 		if _, err := f.WriteAt(page, int64(i%pages)<<12); err != nil {
 			return Summary{}, err
 		}
-		if err := syscall.Fdatasync(int(f.Fd())); err != nil {
+		if err := syncData(f); err != nil {
 			return Summary{}, err
 		}
 		all[i] = time.Since(start)

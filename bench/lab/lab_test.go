@@ -11,9 +11,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
 func TestLoad(t *testing.T) {
+	need.Linux(t, "/proc")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if r.Method != "POST" || r.URL.Path != "/here" || string(body) != "text" || r.Header.Get("Authorization") != "Basic aWQ6c2VjcmV0" {
@@ -85,6 +88,7 @@ func TestPercentile(t *testing.T) {
 }
 
 func TestParseStat(t *testing.T) {
+	need.Linux(t, "/proc")
 	const rest = " S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0 9 0 100 1000 10\n"
 	for _, name := range []string{"(floor)", "(a b)", "(a) S 1 (b))"} {
 		if got, err := parseStat([]byte("42 " + name + rest)); err != nil || got != 2*time.Second {
@@ -102,6 +106,7 @@ func TestParseStat(t *testing.T) {
 }
 
 func TestParseStatus(t *testing.T) {
+	need.Linux(t, "/proc")
 	m, err := parseStatus("Name:\tx\nVmRSS:\t  9 kB\nRssAnon:\t    5 kB\nRssFile:\t 4 kB\n")
 	if err != nil || m != (Memory{5 << 10, 4 << 10}) {
 		t.Errorf("%+v, %v", m, err)

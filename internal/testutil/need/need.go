@@ -7,6 +7,7 @@ package need
 import (
 	"os"
 	"os/exec"
+	"runtime"
 	"testing"
 )
 
@@ -31,6 +32,14 @@ func Root(t testing.TB, purpose string) {
 		t.Skipf("only root can %s", purpose)
 	}
 	Missing(t, "only root can %s", purpose)
+}
+
+// Linux skips the test on other systems.
+func Linux(t testing.TB, what string) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skipf("only Linux has %s", what)
+	}
 }
 
 // Missing skips the test, or fails it in CI.
