@@ -135,6 +135,8 @@ spec:
           readinessProbe:
             httpGet: {path: /v1/sys/health, port: api, scheme: HTTPS}
             periodSeconds: 2
+            timeoutSeconds: 9 # A busy node queues a TLS handshake for up to 8 seconds.
+            failureThreshold: 2 # A frozen pod leaves the Service within 20 seconds.
           livenessProbe:
             tcpSocket: {port: peer}
             periodSeconds: 10
@@ -158,11 +160,11 @@ spec:
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
-        accessModes: [ReadWriteOncePod]
+        accessModes: [ReadWriteOncePod] # ReadWriteOnce before Kubernetes 1.32
         resources:
           requests: {storage: 10Gi}
     - metadata: {name: audit}
       spec:
-        accessModes: [ReadWriteOncePod]
+        accessModes: [ReadWriteOncePod] # ReadWriteOnce before Kubernetes 1.32
         resources:
           requests: {storage: 50Gi}

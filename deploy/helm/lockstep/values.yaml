@@ -47,7 +47,7 @@ resources:
 
 # Storage settings cannot be changed after installation. An empty className selects the default StorageClass.
 storage:
-  # Use ReadWriteOnce if the storage has no CSI driver.
+  # Use ReadWriteOnce before Kubernetes 1.32, or if the storage has no CSI driver.
   accessMode: ReadWriteOncePod
   data: {size: 10Gi, className: ""}
   audit: {size: 50Gi, className: ""}

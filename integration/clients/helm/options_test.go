@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -59,6 +60,39 @@ func variable(set *apps.StatefulSet, name string) (values []string) {
 }
 
 // The port follows a setting in env, which was the only way to serve Vault's API with the chart of release 3.
+// Helm 4 rejects a list of variables that has a name twice.
+func TestEveryVariableCanBeOverridden(t *testing.T) {
+	for _, e := range statefulSet(t, "kms", "").Spec.Template.Spec.Containers[0].Env {
+		got := variable(statefulSet(t, "kms", "env: {"+e.Name+": own}"), e.Name)
+		if !slices.Equal(got, []string{"own"}) {
+			t.Errorf("%s: got %q, want only the given value", e.Name, got)
+		}
+	}
+}
+
+// The patch of an upgrade would otherwise remove both entries.
+func TestVariableThatIsInstalledTwiceStaysSo(t *testing.T) {
+	const installed = `{"spec": {"template": {"spec": {"containers": [{"name": "sidecar"}, {"name": "lockstep",
+		"env": [{"name": "LOCKSTEP_DATA_DIR"}, {"name": "LOCKSTEP_PEERS"}, {"name": "LOCKSTEP_DATA_DIR"}]}]}}}}`
+	chart := load(t)
+	for _, file := range chart.Templates {
+		file.Data = regexp.MustCompile(`lookup .*\)`).ReplaceAllLiteral(file.Data, []byte("fromJson `"+installed+"`"))
+	}
+
+	manifest, _, err := renderChart(t, chart, "kms", "env: {LOCKSTEP_DATA_DIR: own, LOCKSTEP_PEERS: own}")
+	check(t, err)
+	set := find[*apps.StatefulSet](t, objects(t, manifest), "kms")
+	same(t, [][]string{variable(set, "LOCKSTEP_DATA_DIR"), variable(set, "LOCKSTEP_PEERS")},
+		"[[/var/lib/lockstep/data, own], [own]]")
+}
+
+func TestReadinessOutlastsTheHandshakeQueue(t *testing.T) {
+	p := statefulSet(t, "kms", "").Spec.Template.Spec.Containers[0].ReadinessProbe
+	if leaves := p.PeriodSeconds + p.FailureThreshold*p.TimeoutSeconds; p.TimeoutSeconds <= 8 || leaves > 20 {
+		t.Errorf("got a timeout of %d s, and a frozen pod leaves after %d s", p.TimeoutSeconds, leaves)
+	}
+}
+
 func TestVaultPort(t *testing.T) {
 	const service = "[{name: vault, port: 8400, targetPort: vault}]"
 	for env, want := range map[string][3]string{

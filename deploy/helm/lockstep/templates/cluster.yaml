@@ -111,24 +111,34 @@ spec:
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.Version }}
           args: [server]
           env:
+            # Helm 4 rejects a name that appears twice. Values can refer only to the variables before them.
+            {{- $env := include "lockstep.env" . | fromJson }}
+            {{- $doubled := include "lockstep.doubledEnv" . | fromJson }}
             - name: LOCKSTEP_NAME
+              {{- if and (hasKey $env "LOCKSTEP_NAME") (not $doubled.LOCKSTEP_NAME) }}
+              value: {{ quote $env.LOCKSTEP_NAME }}
+              {{- $_ := unset $env "LOCKSTEP_NAME" }}
+              {{- else }}
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - name: LOCKSTEP_PEERS
-              value: {{ join "," $peers }}
-            - {name: LOCKSTEP_API_ADDR, value: "https://$(LOCKSTEP_NAME).{{ $name }}-nodes:8200"}
-            - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep/data}
-            - {name: LOCKSTEP_AUDIT_FILE, value: /var/log/lockstep/audit.jsonl}
-            - {name: LOCKSTEP_PEER_TLS_CA_FILE, value: /certs/ca.pem}
-            - {name: LOCKSTEP_PEER_TLS_CERT_FILE, value: /certs/$(LOCKSTEP_NAME).pem}
-            - {name: LOCKSTEP_PEER_TLS_KEY_FILE, value: /certs/$(LOCKSTEP_NAME)-key.pem}
-            - {name: LOCKSTEP_API_TLS_CERT_FILE, value: /certs/$(LOCKSTEP_NAME)-api.pem}
-            - {name: LOCKSTEP_API_TLS_KEY_FILE, value: /certs/$(LOCKSTEP_NAME)-api-key.pem}
-            # For commands inside the pod.
-            - {name: LOCKSTEP_ADDR, value: "https://127.0.0.1:8200"}
-            - {name: LOCKSTEP_CACERT, value: /certs/ca.pem}
-            # The other settings.
-            {{- range $variable, $value := include "lockstep.env" . | fromJson }}
+              {{- end }}
+            {{- range list
+              (list "LOCKSTEP_PEERS" (join "," $peers))
+              (list "LOCKSTEP_API_ADDR" (printf "https://$(LOCKSTEP_NAME).%s-nodes:8200" $name))
+              (list "LOCKSTEP_DATA_DIR" "/var/lib/lockstep/data")
+              (list "LOCKSTEP_AUDIT_FILE" "/var/log/lockstep/audit.jsonl")
+              (list "LOCKSTEP_PEER_TLS_CA_FILE" "/certs/ca.pem")
+              (list "LOCKSTEP_PEER_TLS_CERT_FILE" "/certs/$(LOCKSTEP_NAME).pem")
+              (list "LOCKSTEP_PEER_TLS_KEY_FILE" "/certs/$(LOCKSTEP_NAME)-key.pem")
+              (list "LOCKSTEP_API_TLS_CERT_FILE" "/certs/$(LOCKSTEP_NAME)-api.pem")
+              (list "LOCKSTEP_API_TLS_KEY_FILE" "/certs/$(LOCKSTEP_NAME)-api-key.pem")
+              (list "LOCKSTEP_ADDR" "https://127.0.0.1:8200")
+              (list "LOCKSTEP_CACERT" "/certs/ca.pem") }}
+            {{- if or (not (hasKey $env (first .))) (hasKey $doubled (first .)) }}
+            - {name: {{ first . }}, value: {{ last . | quote }}}
+            {{- end }}
+            {{- end }}
+            {{- range $variable, $value := $env }}
             - {name: {{ quote $variable }}, value: {{ quote $value }}}
             {{- end }}
           {{- with .Values.envFrom }}
@@ -150,6 +160,8 @@ spec:
           readinessProbe:
             httpGet: {path: /v1/sys/health, port: api, scheme: HTTPS}
             periodSeconds: 2
+            timeoutSeconds: 9 # A busy node queues a TLS handshake for up to 8 seconds.
+            failureThreshold: 2 # A frozen pod leaves the Service within 20 seconds.
           livenessProbe:
             tcpSocket: {port: peer}
             periodSeconds: 10
