@@ -2,8 +2,7 @@
 # Follow docs/deploy/containers.md to create the certificates, and .env with the required variables.
 # This file works with both docker-compose 1.29 and Compose v2.
 x-node: &node
-  build: .
-  image: lockstep:local
+  build: . # With one image name for all nodes, each 'up' of Compose v2 would recreate and seal them.
   # The containers run with your group ID, but not your user ID, so that they can read the private keys in ./certs.
   user: "65532:${LOCKSTEP_GID:?run bash deploy/certs.sh}"
   restart: unless-stopped

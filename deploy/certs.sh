@@ -34,6 +34,11 @@ containers() {
   done
 }
 
+# group prints your group's ID inside a container. A rootless engine maps it to 0.
+group() {
+  if { docker info || podman info; } 2>/dev/null | grep -E '^ *rootless(: true)?$' >/dev/null; then echo 0; else id -g; fi
+}
+
 # Existing containers keep their values, even a missing token: after any change, 'up' would recreate and seal them.
 values=
 if ! ids=$(containers 2>/dev/null) && ! $first_run; then
@@ -44,7 +49,7 @@ elif [ -n "$ids" ]; then
   values=$(docker inspect -f '{{range .Config.Env}}{{println .}}{{end}}LOCKSTEP_GID={{.Config.User}}' "${ids%%$'\n'*}" |
     sed 's/^LOCKSTEP_GID=.*:/LOCKSTEP_GID=/')
 else
-  values="LOCKSTEP_GID=${LOCKSTEP_GID:-$(id -g)}
+  values="LOCKSTEP_GID=${LOCKSTEP_GID:-$(group)}
 LOCKSTEP_INIT_TOKEN=${LOCKSTEP_INIT_TOKEN:-$(od -An -N16 -tx1 /dev/urandom | tr -d ' \n')}
 LOCKSTEP_METRICS_TOKEN=${LOCKSTEP_METRICS_TOKEN:-$(cat certs/metrics-token)}"
 fi
