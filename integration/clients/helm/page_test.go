@@ -45,16 +45,38 @@ func TestPage(t *testing.T) {
 	withShares := func(command string) string {
 		return `for share in $(grep -o 'lockstep1[^ ]*' init.txt | head -3); do echo "$share" | ` + command + "done"
 	}
+	const shares = "grep -o 'lockstep1[^ ]*' init.txt | "
+	const decrypts = `test "$(lockstep decrypt <hello.encrypted)" = hello`
 	script := strings.Join([]string{
 		". " + mustAbs(t, "testdata/kubectl.sh"),
-		block(t, "cert ca"), block(t, "helm -n kms install"), initialize + " >init.txt", withShares(unseal),
+		block(t, "cert ca"), "touch bucket.env", block(t, "bucket.env"), block(t, "helm -n kms install"),
+		initialize + " >init.txt", withShares(unseal),
 		`export LOCKSTEP_ACCESS_KEY_ID=$(grep -o 'AKIA[A-Z0-9]*' init.txt | head -1)`,
 		`export LOCKSTEP_SECRET_ACCESS_KEY=$(grep -i 'secret.access.key' init.txt | head -1 | grep -o '[^ =]*$')`,
-		"ready lockstep-0 lockstep-1 lockstep-2", block(t, "snapshot save"), "test -s first.backup",
+		"ready lockstep-0 lockstep-1 lockstep-2", block(t, "port-forward"), "wait",
+		// The nodes share a machine here, so items of the checklist are unmet. Every required check must run.
+		strings.Replace(block(t, "snapshot save"), "--production", "--production >doctor.txt || true", 1),
+		"test -s first.backup", "cat doctor.txt",
+		"if grep -E 'metrics_token|--addr to|no answer' doctor.txt; then exit 1; fi",
+		"export LOCKSTEP_ADDR=https://127.0.0.1:8200",
 		"lockstep key create --alias alias/first", "echo -n hello | lockstep encrypt alias/first >hello.encrypted",
 		remove + "delete pod lockstep-2 || exit 1", withShares(reopen), "ready lockstep-2",
 		"helm uninstall", block(t, "helm -n kms install"), withShares(unseal), "ready lockstep-0",
-		"export LOCKSTEP_ADDR=https://lockstep.kms.svc:8200", `test "$(lockstep decrypt <hello.encrypted)" = hello`,
+		"export LOCKSTEP_ADDR=https://lockstep.kms.svc:8200", decrypts,
+
+		// A rollback to the first backup loses the key, and is undone.
+		"ready lockstep-1 lockstep-2",
+		shares + "lockstep operator snapshot restore first.backup --yes --unseal >rollback.txt",
+		"cat rollback.txt", "if lockstep key describe alias/first; then exit 1; fi",
+		`saved=$(grep -o '/var/lib/lockstep/[^ ]*\.backup' rollback.txt)`,
+		`holder=$(basename "$saved" .backup | grep -o 'lockstep-.$')`,
+		strings.NewReplacer("lockstep-0", "$holder", "PATH", "$saved").
+			Replace(block(t, "debug") + block(t, "cat PATH")),
+		shares + "lockstep operator snapshot restore undo.backup --yes --unseal", "ready lockstep-{0,1,2}", decrypts,
+
+		"end_helpers", block(t, "debug"), block(t, "-- mv"), `await lockstep-0 '"initialized": true'`,
+		withShares(unseal), "ready lockstep-0", block(t, "debug"),
+		strings.Replace(block(t, "-- tar"), "lockstep operator", shares+"lockstep operator", 1), decrypts,
 	}, "\n")
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "IMAGE="+c.Image)
