@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -16,6 +17,9 @@ func showCluster(v *visit) error {
 	if v.door.Dev && s.Backup == nil { // Nobody expects backups of a throwaway cluster.
 		s.Findings = slices.DeleteFunc(s.Findings, func(f kms.Finding) bool { return f.Check == "backup_none" })
 	}
+	v.Data["Measuring"] = slices.ContainsFunc(s.Unchecked, status.IsStillMeasuring)
+	s.Unchecked = slices.DeleteFunc(s.Unchecked, status.IsStillMeasuring)
+
 	keys, healthy := 0, 0
 	for _, n := range s.Keys {
 		keys += n

@@ -45,7 +45,13 @@ func (r *Report) judgeNotices(n *Reported, now time.Time) {
 	})
 }
 
-const diskGrowth = "disk growth"
+const (
+	diskGrowth  = "disk growth"
+	needsUptime = "the 30-day estimate needs six hours of uptime"
+)
+
+// IsStillMeasuring reports whether an entry of Unchecked ends by itself.
+func IsStillMeasuring(gap string) bool { return strings.HasSuffix(gap, needsUptime) }
 
 // growthGap says why a node that reports its disks cannot give notice of a full one.
 func (n *Reported) growthGap() (subject, reason string) {
@@ -54,7 +60,7 @@ func (n *Reported) growthGap() (subject, reason string) {
 	case hasDisks && !ok:
 		return diskGrowth, "this version gives only seven days' notice"
 	case math.IsNaN(left):
-		return diskGrowth, "the 30-day estimate needs six hours of uptime"
+		return diskGrowth, needsUptime
 	}
 	return "", ""
 }

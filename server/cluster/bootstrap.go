@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
@@ -110,8 +111,9 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 			"date. Start %s",
 			strings.Join(moved, ", "), strings.Join(away, ", "))
 	case whole+len(away) >= need:
-		return fmt.Sprintf("no leader is elected until %d of these nodes are back with their own data: %s. The data "+
-			"directories of %s were emptied or may be old copies, and do not count toward a majority",
+		return fmt.Sprintf("%s %s not respond, and no leader is elected until %d of these nodes are back with their "+
+			"own data: %s. The data directories of %s were emptied or may be old copies, and do not count toward a "+
+			"majority", strings.Join(away, ", "), text.Plural(len(away), "does", "do"),
 			need-whole, strings.Join(away, ", "), strings.Join(lost, ", "))
 	case own.Doubt != consensus.NoDoubt && whole+len(away) > 0:
 		// Do not advise a recovery based on a list of voters that may be outdated.

@@ -139,7 +139,8 @@ func (d *cluster) writeEnv() error {
 	return outfile.Replace(d.opts.envFile, []byte(b.String()), 0o600)
 }
 
-// printWelcome prints example commands that can be pasted into another terminal.
+// printWelcome prints example commands that can be pasted into another terminal. Those that are needed first come last,
+// so that they stay on a small screen.
 func (d *cluster) printWelcome(out io.Writer, took time.Duration) {
 	self := selfCommand(d.executable)
 	first, second := "http://"+d.apiAddr(0), "http://"+d.apiAddr(min(1, d.opts.nodes-1))
@@ -148,10 +149,7 @@ func (d *cluster) printWelcome(out io.Writer, took time.Duration) {
 		d.printPowerShell(out, took, leader, pid)
 		return
 	}
-	fmt.Fprintf(out, "\n%s\n\nIn another terminal, first:\n\n", d.readyLine(took))
-	for _, kv := range d.environment()[:3] {
-		fmt.Fprintf(out, "  export %s=%s\n", kv[0], text.ShellWord(kv[1]))
-	}
+	fmt.Fprintf(out, "\n%s\nThe examples need the export lines at the end.\n", d.readyLine(took))
 	fmt.Fprintf(out, `
 Create a key, encrypt, decrypt:
 
@@ -197,6 +195,12 @@ within about a second:
 
 `, leader, pid, self, d.restartCommand(leader))
 	}
+
+	fmt.Fprint(out, "In another terminal, first:\n\n")
+	for _, kv := range d.environment()[:3] {
+		fmt.Fprintf(out, "  export %s=%s\n", kv[0], text.ShellWord(kv[1]))
+	}
+	fmt.Fprintln(out)
 	d.printPlaces(out)
 }
 
