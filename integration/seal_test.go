@@ -601,6 +601,7 @@ func TestSystemCallsAreAudited(t *testing.T) {
 // TestInitIsNotBegunUnaudited checks that nothing is proposed and no share is counted while audit records cannot be
 // written.
 func TestInitIsNotBegunUnaudited(t *testing.T) {
+	need.Linux(t, "/dev/full")
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Uninitialized: true,
 		Config: func(_ int, cfg *config.Node) {

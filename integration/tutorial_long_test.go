@@ -80,4 +80,8 @@ func TestTutorial(t *testing.T) {
 			t.Errorf("%s:\n%s", path, page)
 		}
 	}
+	page := read(browser.Get(d.addrs()[0] + "/ui/cluster"))
+	if !strings.Contains(page, ">Healthy<") || !strings.Contains(page, "still being measured") {
+		t.Errorf("got %s, want a healthy cluster whose disk growth is being measured", page)
+	}
 }

@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -59,7 +58,8 @@ func CheckOwners(dir, auditFile string) (warnings []string) {
 
 func ownerOf(dir string) (o owner, ok bool) {
 	id, group := ownerIDs(dir)
-	if id == 0 { // A start as root may have created the directory, inside that of the service.
+	// A start as root may have created the directory, inside that of the service. A link could lead anywhere.
+	if info, err := os.Lstat(filepath.Clean(dir)); id == 0 && err == nil && info.IsDir() {
 		id, group = ownerIDs(filepath.Dir(filepath.Clean(dir)))
 	}
 	if isPerson := id >= 1000 && id < 60000; id == 0 || (isPerson && !isOwnedBy(dir, id)) {
@@ -115,7 +115,7 @@ func (o owner) unusableAuditFiles(file string) (all []string) {
 		return nil
 	}
 	dir := filepath.Dir(file)
-	if !o.may(dir, read|search) || (errors.Is(err, fs.ErrNotExist) && !o.may(dir, readWrite)) {
+	if !o.may(dir, read|search) {
 		all = append(all, dir)
 	}
 	if !o.may(file, readWrite) {

@@ -48,6 +48,11 @@ func TestFilesOfRootAreFoundAndTheAdviceFreesThem(t *testing.T) {
 		t.Error("the advice gave away the target of a link")
 	}
 
+	link := filepath.Join(dir, "elsewhere")
+	if err := os.Symlink(t.TempDir(), link); err != nil || CheckOwners(link, "") != nil {
+		t.Errorf("got %v and advice to give away a directory that a link leads to", err)
+	}
+
 	inner := filepath.Join(dir, "data")
 	if err := os.Mkdir(inner, 0o700); err != nil || len(CheckOwners(inner, "")) != 1 {
 		t.Errorf("got %v and no warning for a data directory that root has created", err)

@@ -115,8 +115,8 @@ func (r *run) checkMembersHaveRoom(ctx context.Context, s *state, l fsm.Load) er
 func (r *run) noRoomError(s *state, node string, budget memory.Budget, limit int64, l fsm.Load) error {
 	other := ""
 	if s.isRunning() {
-		other = " Alternatively, stop each returning node, move its data directory aside, and run 'lockstep " +
-			"operator snapshot merge DIR --repeat-revocations' before you start it again."
+		other = " Alternatively, stop node " + s.node + ", move its data directory aside, and run 'lockstep operator " +
+			"snapshot merge DIR --repeat-revocations'. Then start the node, and run the rejoin again."
 
 		budget.Used += memory.CostOf(l.Lacked)
 		if needed := budget.LimitToRestore(l.Whole); needed > 0 {

@@ -96,12 +96,14 @@ func TestOnlyUnsharedRecordsNeedMemory(t *testing.T) {
 	n.budget = &memory.Budget{Hard: 5 << 20}
 	read := func() error {
 		r := run{Node: n, loaded: map[string]*loaded{}}
-		_, err := r.load(t.Context(), &state{node: n.Name, offer: &offer{ID: n.Dir.NodeID(), Reach: reach}})
+		o := offer{ID: n.Dir.NodeID(), Reach: reach, Running: true}
+		_, err := r.load(t.Context(), &state{node: n.Name, offer: &o})
 		return err
 	}
 
 	n.FSM = fsm.New(fsm.Options{})
 	wantRefusal(t, read(), "needs a memory limit of 64 MiB on node a1")
+	wantRefusal(t, read(), "Alternatively, stop node a1, move its data directory aside")
 
 	n.FSM, _, err = archive.LoadStream(bytes.NewReader(backup), fsm.Loading{})
 	check(t, err)

@@ -24,6 +24,7 @@ func TestInstallScriptWarnsAndStartsTheNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			folder, bin := t.TempDir(), t.TempDir()
+			need.Linux(t, "/proc and GNU stat")
 			timeout := need.Program(t, "timeout")
 			if name == "hung" {
 				timeout = "shift; " + timeout + " 0.2"
