@@ -263,7 +263,8 @@ var (
 			"nothing here, and rejoin this site there. Otherwise, a revert of the nodes, a failover or a restore lost "+
 			"the changes, so repeat any recent revocation or rekey: retired key shares work again. The backup is kept "+
 			"until you merge it completely: 'lockstep operator snapshot merge {file}'")
-	aheadOnNode    = backupAhead.advising(backupAhead.Advice + ". That path is on node {finder}").like(backupAhead)
+	aheadOnNode = backupAhead.advising(backupAhead.Advice +
+		". That path is on node {finder}. If that is a container, copy the file out with 'docker cp'").like(backupAhead)
 	aheadSomewhere = backupAhead.advising(backupAhead.Advice +
 		". DESTINATION is the backup.to setting of {finder}").like(backupAhead)
 	toldAhead  = kind(Reminder, "backup_ahead", "{message}", "{advice}").like(backupAhead)
