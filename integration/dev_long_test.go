@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// TestDevLinesWork runs the curl and lockstep commands that dev prints, in order, as a user would.
+// TestDevLinesWork runs the curl and lockstep commands that dev prints, as a user would.
 func TestDevLinesWork(t *testing.T) {
 	t.Parallel()
 	base, dir := freeBase(t, 1), t.TempDir()
@@ -28,7 +28,11 @@ func TestDevLinesWork(t *testing.T) {
 	var script strings.Builder
 	script.WriteString("set -e\n")
 	lines, killed := 0, false
-	for line := range strings.Lines(d.out.String()) {
+	examples, exports, _ := strings.Cut(d.out.String(), "In another terminal, first:")
+	if !strings.Contains(exports, "export LOCKSTEP_ADDR=") || strings.Count(exports, "\n") > 12 {
+		t.Errorf("got %s, want the export lines near the end", d.out)
+	}
+	for line := range strings.Lines(exports + examples) {
 		command, ok := strings.CutPrefix(strings.TrimRight(line, "\n"), "  ")
 		if !ok {
 			continue
