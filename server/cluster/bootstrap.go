@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
@@ -111,10 +110,10 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 			"date. Start %s",
 			strings.Join(moved, ", "), strings.Join(away, ", "))
 	case whole+len(away) >= need:
-		return fmt.Sprintf("%s %s not respond, and no leader is elected until %d of these nodes are back with their "+
-			"own data: %s. The data directories of %s were emptied or may be old copies, and do not count toward a "+
-			"majority", strings.Join(away, ", "), text.Plural(len(away), "does", "do"),
-			need-whole, strings.Join(away, ", "), strings.Join(lost, ", "))
+		silent := strings.Join(away, ", ")
+		return fmt.Sprintf("there is no response from %s, and no leader is elected until %d of these nodes are back "+
+			"with their own data: %s. The data directories of %s were emptied or may be old copies, and do not "+
+			"count toward a majority", silent, need-whole, silent, strings.Join(lost, ", "))
 	case own.Doubt != consensus.NoDoubt && whole+len(away) > 0:
 		// Do not advise a recovery based on a list of voters that may be outdated.
 		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. " +
