@@ -21,6 +21,7 @@ import (
 	prom "github.com/prometheus/common/model"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
@@ -121,6 +122,14 @@ var labelValues = map[string][]string{
 	"queue":     {"serving", "waiting", "system", "proposals", "flights", "forwards", "confirmations"},
 	"warning":   {limits.Problem, limits.Reminder, limits.Silent},
 	"job":       {"lockstep"},
+	"code":      warningCodes(),
+}
+
+func warningCodes() (all []string) {
+	for _, code := range status.WarningCodes() {
+		all = append(all, string(code))
+	}
+	return all
 }
 
 // impossibleComparisons returns the comparisons in expr with a value that the label never has.
