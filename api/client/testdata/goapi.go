@@ -2,6 +2,8 @@
 // If a later change breaks that API, the test file stops compiling. Run goapi in a checkout of a release:
 //
 //	go run api/client/testdata/goapi.go NAME > api/client/NAME_test.go
+//
+// Keep only the newest release's file. That release compiled the previous file, and so exports all that it uses.
 package main
 
 import (
