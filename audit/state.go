@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
@@ -135,7 +136,7 @@ type stateFile struct {
 	began    atomic.Int64  // current.began, for callers that must not wait for a write
 	synced   atomic.Bool   // the file and its name have been synced in this run
 	patience time.Duration // immutable: how long a sink waits for the file
-	overdue  atomic.Int32  // operations that have exceeded patience and still run
+	disk     hung.Guard
 
 	mu      sync.Mutex // not held during a sync
 	current state      // guarded by mu; its sinks are in the order of Options.Sinks
@@ -201,23 +202,15 @@ func (f *stateFile) rewind(end Found, i int, pos chainPos) {
 
 // unlessHung runs an operation on the file, but does not let a hung data disk block the sinks.
 func (f *stateFile) unlessHung(operation func()) {
-	if f.path == "" || f.overdue.Load() > 0 {
+	if f.path == "" {
 		return
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	_, err := hung.Within(f.patience, &f.disk, func() (struct{}, error) {
 		operation()
-	}()
-	select {
-	case <-done:
-	case <-time.After(f.patience):
-		f.overdue.Add(1)
+		return struct{}{}, nil
+	})
+	if err != nil {
 		f.report(errStateHung)
-		go func() {
-			<-done
-			f.overdue.Add(-1)
-		}()
 	}
 }
 

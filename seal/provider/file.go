@@ -12,11 +12,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
@@ -42,11 +41,10 @@ var statKeyFile = os.Stat
 // the node starts.
 type keyFile struct {
 	path  string
-	busy  chan struct{} // full during a read, because each read of a hung mount blocks a thread
-	reads *atomic.Int64 // reads that have not returned
+	mount *hung.Guard
 }
 
-func newKeyFile(path string) keyFile { return keyFile{path, make(chan struct{}, 1), new(atomic.Int64)} }
+func newKeyFile(path string) keyFile { return keyFile{path, new(hung.Guard)} }
 
 // WriteFile creates a file with a new key, readable only by its owner. It fails if the file exists.
 func WriteFile(path string) (err error) {
@@ -70,42 +68,16 @@ func WriteFile(path string) (err error) {
 	return err
 }
 
-// readInTime is like read, but gives up on a hung mount. A read cannot be interrupted, so it goes on in the background.
+// readInTime is like read, but gives up on a hung mount.
 func (k keyFile) readInTime(ctx context.Context) (secret.Bytes, error) {
 	ctx, cancel := context.WithTimeout(ctx, fileTimeout)
 	defer cancel()
 
-	type result struct {
-		key secret.Bytes
-		err error
+	key, err := hung.Call(ctx, k.mount, k.read)
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		return nil, fmt.Errorf("the file system of %s does not respond: %w", k.path, err)
 	}
-	done := make(chan result)
-	select {
-	case k.busy <- struct{}{}:
-		go func() {
-			// A read may hang even after the share is mounted again, so allow another, later each time.
-			release := sync.OnceFunc(func() { <-k.busy })
-			overdue := time.AfterFunc(time.Duration(k.reads.Add(1))*time.Minute, release)
-			key, err := k.read()
-			k.reads.Add(-1)
-			overdue.Stop()
-			release()
-
-			select {
-			case done <- result{key, err}:
-			case <-ctx.Done():
-				key.Wipe()
-			}
-		}()
-	case <-ctx.Done():
-	}
-
-	select {
-	case r := <-done:
-		return r.key, r.err
-	case <-ctx.Done():
-		return nil, fmt.Errorf("the file system of %s does not respond: %w", k.path, ctx.Err())
-	}
+	return key, err
 }
 
 // read returns the key. The caller must wipe it.

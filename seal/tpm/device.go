@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-tpm/tpm2"
 	"github.com/google/go-tpm/tpm2/transport"
 
+	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
@@ -102,33 +103,23 @@ type loadedKey struct {
 // runWithKey loads the key into the TPM and runs f, in a separate goroutine. A TPM command cannot be interrupted, so if
 // ctx ends, runWithKey returns and leaves the goroutine running.
 func (d *Device) runWithKey(ctx context.Context, f func(loadedKey) ([]byte, error)) ([]byte, error) {
-	type result struct {
-		out []byte
-		err error
-	}
-	done := make(chan result)
 	select {
 	case d.busy <- struct{}{}:
-		go func() {
-			defer func() { <-d.busy }()
-			out, err := d.run(f)
-			select {
-			case done <- result{out, err}:
-			case <-ctx.Done():
-				secret.Wipe(out)
-			}
-		}()
-	case <-ctx.Done():
-	}
-	select {
-	case r := <-done:
-		if r.err != nil {
-			return nil, fmt.Errorf("the TPM at %s: %w", d.path, withRemedy(r.err))
-		}
-		return r.out, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("the TPM at %s does not respond: %w", d.path, ctx.Err())
 	}
+
+	out, err := hung.Call(ctx, nil, func() (secret.Bytes, error) {
+		defer func() { <-d.busy }()
+		return d.run(f)
+	})
+	switch {
+	case err == nil:
+		return out, nil
+	case err == ctx.Err():
+		return nil, fmt.Errorf("the TPM at %s does not respond: %w", d.path, err)
+	}
+	return nil, fmt.Errorf("the TPM at %s: %w", d.path, withRemedy(err))
 }
 
 func (d *Device) run(f func(loadedKey) ([]byte, error)) (out []byte, err error) {

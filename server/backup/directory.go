@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -12,31 +13,24 @@ import (
 // directoryPatience is how long a backup directory may take to respond.
 const directoryPatience = 30 * time.Second
 
-// list lists the store, but a directory only after it has responded. A call to a hung share cannot be cancelled, and
-// may never return even after the share is mounted again, so the first call runs in a goroutine that can be abandoned.
+// list lists the store, but a directory only after it has responded, because a call to a hung share never returns.
 func (s *Schedule) list(ctx context.Context) ([]store.File, error) {
 	if s.IsLocal == nil {
 		return s.Store.List(ctx)
 	}
 
-	// Each abandoned call holds a thread. Waiting longer for each keeps them below 100 in a day, and 1,500 in a year.
-	patience := directoryPatience * time.Duration(s.directoryCalls.Add(1))
-	answer := make(chan bool, 1)
-	go func() {
-		local := s.IsLocal()
-		s.directoryCalls.Add(-1)
-		answer <- local
-	}()
-
-	select {
-	case local := <-answer:
-		s.local.Store(local)
-		return s.Store.List(ctx)
-	case <-time.After(patience):
-		return nil, fmt.Errorf("%s does not respond: %w", s.To, context.DeadlineExceeded)
-	case <-ctx.Done():
+	limited, cancel := context.WithTimeout(ctx, directoryPatience)
+	defer cancel()
+	local, err := hung.Call(limited, &s.directory, func() (bool, error) { return s.IsLocal(), nil })
+	switch {
+	case ctx.Err() != nil:
 		return nil, ctx.Err()
+	case err != nil:
+		return nil, fmt.Errorf("%s does not respond: %w", s.To, err)
 	}
+
+	s.local.Store(local)
+	return s.Store.List(ctx)
 }
 
 // SharesDevice reports whether dir is on the same device as one of the other paths. It blocks while dir is hung.

@@ -16,11 +16,13 @@ func TestBackupsResumeAfterAHungShareIsMountedAgain(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		var mounted atomic.Bool
+		var stuck atomic.Int64
 		never := make(chan struct{})
 		defer close(never)
 		n := newNode(t, "a", store.Directory{Path: dir}, true)
 		n.IsLocal = func() bool {
 			if !mounted.Load() {
+				stuck.Add(1)
 				<-never
 			}
 			return false
@@ -32,7 +34,7 @@ func TestBackupsResumeAfterAHungShareIsMountedAgain(t *testing.T) {
 			t.Errorf("got the failure %q, want that the destination does not respond", got)
 		}
 		pass(24 * time.Hour)
-		if got := n.directoryCalls.Load(); got >= 100 {
+		if got := stuck.Load(); got >= 100 {
 			t.Errorf("got %d hung calls in a day, want fewer than 100", got)
 		}
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -27,14 +28,13 @@ func (s *Schedule) noteLater(ctx context.Context, restored *archive.Manifest) []
 	}
 	ctx, cancel := context.WithTimeout(ctx, laterSearchTime)
 	defer cancel()
-	done := make(chan []string, 1)
-	go func() { done <- s.findLater(ctx, restored) }() // A directory ignores ctx, and a network file system can hang.
-	select {
-	case notes := <-done:
-		return notes
-	case <-ctx.Done():
-		return s.noteUnchecked(ctx, ctx.Err())
+
+	// A directory ignores ctx, and a network file system can hang.
+	notes, err := hung.Call(ctx, nil, func() ([]string, error) { return s.findLater(ctx, restored), nil })
+	if err != nil {
+		return s.noteUnchecked(ctx, err)
 	}
+	return notes
 }
 
 func (s *Schedule) noteUnchecked(ctx context.Context, err error) []string {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -60,8 +61,8 @@ type Schedule struct {
 	// IsLocal reports whether the backup directory is on this node's own disk. It may block. It is nil for a bucket.
 	IsLocal func() bool
 
-	local          atomic.Bool  // the last result of IsLocal
-	directoryCalls atomic.Int64 // calls of IsLocal that have not returned
+	local     atomic.Bool // the last result of IsLocal
+	directory hung.Guard  // for calls of IsLocal
 
 	// nextAttempt is the earliest time of the next attempt. It and the fields below, up to mu, are owned by Run.
 	nextAttempt    time.Time

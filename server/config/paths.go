@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/server/settings"
 )
 
@@ -62,21 +63,13 @@ const (
 // resolvePath makes path absolute and resolves its symbolic links. Components that do not exist yet are kept as
 // written, below the resolved parent. If the file system does not respond in time, path is returned unchanged.
 func resolvePath(path string) string {
-	return callWithTimeout(resolveTimeout, func() string { return followSymlinks(path, maxSymlinks) }, path)
-}
-
-// callWithTimeout returns the result of f, or fallback if f takes longer than limit.
-func callWithTimeout(limit time.Duration, f func() string, fallback string) string {
-	done := make(chan string, 1)
-	go func() { done <- f() }()
-	late := time.NewTimer(limit)
-	defer late.Stop()
-	select {
-	case s := <-done:
-		return s
-	case <-late.C:
-		return fallback
+	resolved, err := hung.Within(resolveTimeout, nil, func() (string, error) {
+		return followSymlinks(path, maxSymlinks), nil
+	})
+	if err != nil {
+		return path
 	}
+	return resolved
 }
 
 func followSymlinks(path string, links int) string {

@@ -4,8 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
 func TestBaseDir(t *testing.T) {
@@ -32,18 +30,4 @@ func TestBaseDir(t *testing.T) {
 			t.Errorf("%+v: %q, %q, %q, %v", tt, c.DataDir, c.Audit.File, c.APITLS.CAFile, err)
 		}
 	}
-}
-
-// A path on an unresponsive mount is used as written, without being resolved.
-func TestWithin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hang := make(chan struct{})
-		if got := callWithTimeout(time.Second, func() string { <-hang; return "real" }, "written"); got != "written" {
-			t.Error(got)
-		}
-		close(hang)
-		if got := callWithTimeout(time.Second, func() string { return "real" }, "written"); got != "real" {
-			t.Error(got)
-		}
-	})
 }

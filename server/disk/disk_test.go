@@ -4,7 +4,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -98,27 +97,26 @@ func TestDisks(t *testing.T) {
 	})
 }
 
-// A hung read yields no value and blocks no caller. No second read starts until it returns.
-func TestLookThatHangs(t *testing.T) {
-	var reads atomic.Int64
-	disk := make(chan int)
-	l := &Probe[int]{Read: func() (int, error) { reads.Add(1); return <-disk, nil }}
-	for range 2 {
-		if v := l.Now(); v != nil {
-			t.Errorf("what is not known is %d", *v)
+func TestProbeResumesAfterARemount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int64
+		l := &Probe[int]{Read: func() (int, error) {
+			if reads.Add(1) == 1 {
+				<-t.Context().Done() // Mounting the share again does not end this call.
+			}
+			return 7, nil
+		}}
+		for range 2 {
+			if v := l.Now(); v != nil {
+				t.Errorf("got %d from a hung file system, want no value", *v)
+			}
 		}
-	}
-	if n := reads.Load(); n != 1 {
-		t.Errorf("%d reads hang", n)
-	}
-	disk <- 5
-	for l.busy.Load() {
-		runtime.Gosched()
-	}
-	go func() { disk <- 7 }()
-	if v := l.Now(); v == nil || *v != 7 {
-		t.Errorf("%v", v)
-	}
+
+		<-time.After(time.Minute)
+		if v := l.Now(); v == nil || *v != 7 {
+			t.Errorf("got %v after the remount, want 7", v)
+		}
+	})
 }
 
 // TestSustainedGrowth checks the estimate at every sample of a week, on a disk with 100 GB free.
