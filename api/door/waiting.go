@@ -1,6 +1,7 @@
 package door
 
 import (
+	"bytes"
 	"sync"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -13,9 +14,10 @@ const (
 	bytesPerPlace = 32 << 10
 	// minWaitingMemory lets a few requests wait even on a node whose state fills its memory.
 	minWaitingMemory = 4 << 20
-	// waitingMemoryPerByte replaces memoryPerByte for a request that waits. It holds only its body and the decoded
-	// message, and few such requests do their work at a time.
+	// A request that has waited goes on with a smaller reservation, for its body and the decoded message. A batch of
+	// small items holds more than that for each item and its result.
 	waitingMemoryPerByte = 8
+	waitingMemoryPerItem = 1 << 10
 )
 
 func errNoMemoryToWait() error {
@@ -79,7 +81,7 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) error {
 	}
 
 	if m.spare != nil && a.memory.lane == nil && a.size() > maxUsualRequest {
-		unused := int64((memoryPerByte - waitingMemoryPerByte) * a.size())
+		unused := a.unusedMemory()
 		a.memory.bytes -= unused
 		m.reserved.Add(-unused)
 	}
@@ -97,6 +99,13 @@ func (a *Admission) MoveToWaitingRoom(shares ...string) error {
 	release(&a.largeBodySlot)
 	a.slot, a.limiter = p, nil
 	return nil
+}
+
+// unusedMemory returns the part of its reservation that a waiting request does not need.
+func (a *Admission) unusedMemory() int64 {
+	items := bytes.Count(a.Body, []byte("{")) // an upper bound
+	needed := max(waitingMemoryPerByte*a.size(), waitingMemoryPerItem*items)
+	return int64(max(0, memoryPerByte*a.size()-needed))
 }
 
 // add changes what the shares hold. The caller holds mu.

@@ -84,6 +84,24 @@ func TestLargeBodiesWaitWithinBounds(t *testing.T) {
 	}
 }
 
+func TestWaitingBatchOfSmallItemsKeepsItsReservation(t *testing.T) {
+	d := New(Config{Concurrency: 8, SpareMemory: func() int64 { return 100 << 20 }})
+	body := strings.Repeat(`{"input":"YQ=="},`, 1000)
+	in, err := admit(d, httptest.NewRequest("POST", "/", strings.NewReader(body)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Release()
+
+	before := d.memory.reserved.Load()
+	if err := in.MoveToWaitingRoom("account"); err != nil {
+		t.Fatal(err)
+	}
+	if got := d.memory.reserved.Load(); got != before {
+		t.Errorf("%d bytes are reserved while the batch waits, want %d as before", got, before)
+	}
+}
+
 func TestWaitingBatchesFitAndLeaveRoomForOthers(t *testing.T) {
 	for name, row := range map[string]struct {
 		size, want int
