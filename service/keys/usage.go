@@ -1,10 +1,12 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -125,11 +127,22 @@ func getKeyLastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// Both questions go out at once, so that a hung member delays the call only once.
+	earlier := earlierMaterials(r, k)
+	var decryptions memberDecryptions
+	var decryptionsErr error
+	var asking sync.WaitGroup
+	if len(earlier) > 0 {
+		asking.Go(func() { decryptions, decryptionsErr = askDecryptions(r, k) })
+	}
 	u, silent, err := clusterUsage(r, k)
-	if err != nil {
+	asking.Wait()
+	if err := cmp.Or(err, decryptionsErr); err != nil {
 		return nil, err
 	}
-	versions, err := versionUsage(r, k)
+
+	versions, err := versionUsage(r, k, earlier, decryptions)
 	if err != nil {
 		return nil, err
 	}

@@ -38,38 +38,42 @@ func answerDecryptions(_ context.Context, s *gate.Gate, v *catalog.View, q *usag
 	return answer, nil
 }
 
-// versionUsage asks all members for the last uses of k's earlier versions. It returns nil if k has none.
-func versionUsage(r *gate.Request, k *catalog.Key) (*kms.VersionUsage, error) {
+// earlierMaterials returns the versions of k whose last uses are reported, in ascending order.
+func earlierMaterials(r *gate.Request, k *catalog.Key) []kms.Material {
 	current := k.Current()
 	earlier := slices.DeleteFunc(slices.Concat(k.Materials, k.Merged), func(m kms.Material) bool {
 		return m.ID == current.ID || m.Waits()
 	})
 	if k.Spec != kms.SymmetricDefault || len(earlier) == 0 || r.Call.Door == gate.AWSDoor { // AWS has no such field.
-		return nil, nil
+		return nil
 	}
 	slices.SortStableFunc(earlier, func(a, b kms.Material) int { return cmp.Compare(a.Version, b.Version) })
+	return earlier
+}
 
-	answers, silent, err := askDecryptions(r, k)
-	if err != nil {
-		return nil, err
+// versionUsage returns the last uses of k's earlier versions, or nil if there are none.
+func versionUsage(r *gate.Request, k *catalog.Key, earlier []kms.Material, d memberDecryptions) (*kms.VersionUsage,
+	error) {
+	if len(earlier) == 0 {
+		return nil, nil
 	}
 
-	departed, err := lastDeparture(r, answers, silent)
+	departed, err := lastDeparture(r, d.answers, d.silent)
 	if err != nil {
 		return nil, err
 	}
 
 	since, last := trackedSince(r, k, max(usesLostUntil(r), departed)), map[decryptionKind]catalog.Decryption{}
-	for _, a := range answers {
+	for _, a := range d.answers {
 		since = max(since, r.LogNow()-a.Tracked.Milliseconds())
-		for _, d := range a.Last {
-			if kind := (decryptionKind{d.Material, d.ReEncrypt}); d.At >= last[kind].At {
-				last[kind] = d
+		for _, use := range a.Last {
+			if kind := (decryptionKind{use.Material, use.ReEncrypt}); use.At >= last[kind].At {
+				last[kind] = use
 			}
 		}
 	}
 
-	u := &kms.VersionUsage{KnownSince: kms.Time(since), SilentNodes: silent}
+	u := &kms.VersionUsage{KnownSince: kms.Time(since), SilentNodes: d.silent}
 	for _, m := range earlier {
 		u.Versions = append(u.Versions, kms.VersionUse{KeyVersion: int(m.Version), KeyMaterialID: m.ID,
 			Retired:       int(m.Version) < k.MinDecryption,
@@ -99,16 +103,21 @@ type decryptionKind struct {
 	reEncrypt bool
 }
 
-// askDecryptions returns the responses of the members, including this node, and the names of those that gave none.
-func askDecryptions(r *gate.Request, k *catalog.Key) (all []decryptionsAnswer, silent []string, err error) {
-	all = []decryptionsAnswer{{Node: r.NodeName(), Tracked: r.View.UnsealedFor(), Last: k.Decryptions()}}
+type memberDecryptions struct {
+	answers []decryptionsAnswer // including this node's
+	silent  []string            // the members that gave none
+}
+
+func askDecryptions(r *gate.Request, k *catalog.Key) (memberDecryptions, error) {
+	all := []decryptionsAnswer{{Node: r.NodeName(), Tracked: r.View.UnsealedFor(), Last: k.Decryptions()}}
+	silent := []string{}
 	missing, err := gate.AskMembers(r, questionDecryptions, usageQuestion{Scope: k.Scope, KeyID: k.ID},
 		func(a decryptionsAnswer) bool {
 			all = append(all, a)
 			return true
 		})
 	if err != nil || missing == 0 {
-		return all, []string{}, err
+		return memberDecryptions{all, silent}, err
 	}
 
 	members, err := r.Cluster.Members(r.Ctx)
@@ -120,7 +129,7 @@ func askDecryptions(r *gate.Request, k *catalog.Key) (all []decryptionsAnswer, s
 	for len(silent) < missing { // It has been removed meanwhile.
 		silent = append(silent, "unknown")
 	}
-	return all, silent, err
+	return memberDecryptions{all, silent}, err
 }
 
 func decryptionEntry(r *gate.Request, op *kms.Operation, d catalog.Decryption) *kms.UseEntry {
