@@ -120,25 +120,9 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 		return nil, limits.KeyRegions.Errorf("The key %s is in %d regions, which is the limit.", k.ARN,
 			limits.KeyRegions.Max)
 	}
-	replica := kms.Key{
-		Schema: 1, Scope: s, ID: k.ID, State: kms.StateEnabled, Spec: k.Spec, Usage: k.Usage, Origin: k.Origin,
-		Description: q.Description, Tags: q.Tags, Created: r.LogNow(), DefaultPolicy: true, Materials: slices.Clone(k.Materials),
-		MinDecryption: k.MinDecryption, MinEncryption: k.MinEncryption, Merged: slices.Clone(k.Merged),
-	}
-	if k.Origin == kms.OriginExternal {
-		replica.State = kms.StatePendingImport
-		for i := range replica.Materials {
-			markNotImported(&replica.Materials[i])
-		}
-		for i := range replica.Merged {
-			markNotImported(&replica.Merged[i])
-		}
-		if k.Announced != nil {
-			announced := *k.Announced
-			markNotImported(&announced)
-			replica.Announced = &announced
-		}
-	}
+	replica := replicaOf(&k.Key)
+	replica.Scope, replica.Created = s, r.LogNow()
+	replica.Description, replica.Tags = q.Description, q.Tags
 	regions := append(slices.Clone(k.MultiRegion.Regions), q.ReplicaRegion)
 	slices.Sort(regions)
 	together := &kms.MultiRegion{Primary: k.Scope.Region, Regions: regions}
@@ -161,6 +145,30 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	}
 	c.Answer = replicaAnswer(r, &replica, document)
 	return c, nil
+}
+
+// replicaOf returns a new replica key with the fields that it takes from its primary key.
+func replicaOf(k *kms.Key) kms.Key {
+	replica := kms.Key{
+		Schema: 1, ID: k.ID, State: kms.StateEnabled, Spec: k.Spec, Usage: k.Usage, Origin: k.Origin,
+		DefaultPolicy: true, Materials: slices.Clone(k.Materials), Merged: slices.Clone(k.Merged),
+		MinDecryption: k.MinDecryption, MinEncryption: k.MinEncryption,
+	}
+	if k.Origin == kms.OriginExternal {
+		replica.State = kms.StatePendingImport
+		for i := range replica.Materials {
+			markNotImported(&replica.Materials[i])
+		}
+		for i := range replica.Merged {
+			markNotImported(&replica.Merged[i])
+		}
+		if k.Announced != nil {
+			announced := *k.Announced
+			markNotImported(&announced)
+			replica.Announced = &announced
+		}
+	}
+	return replica
 }
 
 // markNotImported marks m as missing, so that it must be imported before it can be used. Missing material has no

@@ -127,12 +127,18 @@ func destroyMaterials(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return nil
 }
 
+// tombstoneOf returns what remains of a destroyed key.
+func tombstoneOf(k *kms.Key) kms.Key {
+	left := *k
+	left.Description, left.Tags = "", nil
+	return left
+}
+
 // destroyKey deletes a key with its aliases, policy and usage record. It also deletes the key's material unless other
 // regions need it.
 func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	ids := r.View.IDs()
-	left := k.Key
-	left.Description, left.Tags = "", nil
+	left := tombstoneOf(&k.Key)
 	if err := c.Delete(r, ids.Key(k.Scope, k.ID), &left); err != nil {
 		return err
 	}
