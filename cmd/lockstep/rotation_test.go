@@ -67,6 +67,15 @@ func TestRetireDoesNotSilentlyLowerTheMinimum(t *testing.T) {
 	root.gets(0, "key rotation retire app --before 2 --yes", "lowered from 3 to 2")
 }
 
+func TestRotationEnableCanBeRepeatedWithItsIdempotencyKey(t *testing.T) {
+	root := newRoot(t)
+	root.does("key create --alias app")
+	first := root.does("key rotation enable app --idempotency-key once")
+	if again := root.does("key rotation enable app --idempotency-key once"); again != first {
+		t.Errorf("got %s, want the unchanged %s", again, first)
+	}
+}
+
 func TestRotationEnableKeepsThePeriodOrWarns(t *testing.T) {
 	root := newRoot(t)
 	root.does("key create --alias app")

@@ -108,11 +108,14 @@ func (a commands) enableKeepingPeriod(c *client.Client, ctx context.Context, r *
 		days := status.RotationPeriodInDays
 		kept, err := c.EnableKeyRotation(ctx, &kms.EnableKeyRotationRequest{KeyID: r.KeyID,
 			RotationPeriodInDays: &days}, o...)
-		if code := kms.CodeOf(err); code != kms.CodeAccessDenied && code != kms.CodeValidation {
+		switch code := kms.CodeOf(err); code {
+		case kms.CodeIdempotencyMismatch: // The command is being repeated, and its first run sent no period.
+		case kms.CodeAccessDenied, kms.CodeValidation:
+			a.Remark(fmt.Sprintf("Warning: the period of %s could not be kept (%s), and was replaced.",
+				text.Count(days, "day"), code))
+		default:
 			return kept, err
 		}
-		a.Remark(fmt.Sprintf("Warning: the period of %s could not be kept (%s), and was replaced.",
-			text.Count(days, "day"), kms.CodeOf(err)))
 	}
 
 	return c.EnableKeyRotation(ctx, r, o...)
