@@ -144,7 +144,7 @@ var (
 		"not remove the cause. " + findStall).like(stalled)
 	QuorumMissed = kind(Problem, "no_quorum", "the nodes report a leader, but requests keep failing: {error}",
 		"read the leader's log, and check the network between the nodes, including its MTU. Do not restart a node "+
-			"until 'lockstep health --all' succeeds")
+			"while 'lockstep doctor' reports this")
 	noWrites    = noQuorum.saying("no node accepts writes")
 	leaseEnding = noLease.saying("{node} stops serving requests in {seconds} s: it cannot reach the leader")
 	behind      = kind(Problem, "behind", "{node} is {entries} entries behind",

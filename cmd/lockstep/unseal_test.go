@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -61,4 +62,22 @@ func TestUnsealNamesANodeThatHasNotJoined(t *testing.T) {
 		holder := person{t, map[string]string{"LOCKSTEP_ADDR": addrs}, "one\ntwo\n"}
 		holder.gets(0, command, empty.URL+" has not joined")
 	}
+}
+
+func TestHealthAllFailsIfARequestFindsNoQuorum(t *testing.T) {
+	t.Parallel()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if !strings.HasSuffix(q.URL.Path, "/members") {
+			_, _ = io.WriteString(w, `{"name":"a","initialized":true,"can_serve_crypto":true,"can_write":true}`)
+			return
+		}
+		w.Header().Set("Retry-After", "60") // The client gives up at once.
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = io.WriteString(w, `{"error":{"code":"no_quorum","message":"no leader"}}`)
+	}))
+	t.Cleanup(s.Close)
+
+	operator := person{t: t, env: map[string]string{"LOCKSTEP_ADDR": s.URL, "LOCKSTEP_SESSION_TOKEN": "t"}}
+	operator.gets(1, "health --all", "a request found no leader")
 }

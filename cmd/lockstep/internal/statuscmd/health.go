@@ -24,7 +24,7 @@ func CheckAll(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	members := listMembers(ctx, a, nodes)
+	members, listErr := listMembers(ctx, a, nodes)
 	for _, m := range members {
 		asked := func(n status.Node) bool { return n.Addr == m.APIAddr || n.Health != nil && n.Health.Name == m.Name }
 		if c, err := a.ConnectAnonymously(m.APIAddr); err == nil && !slices.ContainsFunc(nodes, asked) {
@@ -32,6 +32,9 @@ func CheckAll(ctx context.Context, a *cli.App) error {
 		}
 	}
 	reasons := reasonsToWait(nodes, members)
+	if kms.CodeOf(listErr) == kms.CodeNoQuorum {
+		reasons = append(reasons, "a request found no leader with a quorum, so run 'lockstep doctor'")
+	}
 	result := map[string]any{"may_stop_one": len(reasons) == 0, "reasons": reasons, "nodes": nodes}
 	err = a.Print(result, func(w io.Writer) {
 		PrintNodes(w, nodes)
@@ -45,23 +48,23 @@ func CheckAll(ctx context.Context, a *cli.App) error {
 	return err
 }
 
-// listMembers returns nil if no node can tell this caller.
-func listMembers(ctx context.Context, a *cli.App, nodes []status.Node) []kms.Member {
+// listMembers returns no members if no node can tell this caller.
+func listMembers(ctx context.Context, a *cli.App, nodes []status.Node) ([]kms.Member, error) {
 	i := slices.IndexFunc(nodes, func(n status.Node) bool {
 		return n.Health != nil && n.Health.CanServeCrypto && n.Health.CanWrite && !n.LeftBehind
 	})
 	if i < 0 || !a.HasIdentity() {
-		return nil
+		return nil, nil
 	}
 	c, err := a.ConnectTo([]string{nodes[i].Addr})
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	answer, err := c.Members(ctx)
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	return answer.Members
+	return answer.Members, nil
 }
 
 // reasonsToWait says why no node may be stopped. Without a list of the members, it goes by the nodes' own counts.
