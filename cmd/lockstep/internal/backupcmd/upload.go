@@ -90,7 +90,8 @@ func (u *upload) send(ctx context.Context, part ceremony.StageSnapshotRequest) e
 			u.older.Store(true)
 			break
 		}
-		if kms.CodeOf(err) != kms.CodeThrottled || time.Since(began) > throttledLimit {
+		throttled := errors.Is(err, &kms.Error{Code: kms.CodeThrottled}) // also inside outcome_unknown
+		if !throttled || time.Since(began) > throttledLimit {
 			return err
 		}
 

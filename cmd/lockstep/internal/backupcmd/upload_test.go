@@ -19,6 +19,7 @@ func TestThrottledPartIsRetriedOnlyIfTheNodeKnowsTheSize(t *testing.T) {
 		200: `{}`,
 		400: `{"error":{"code":"invalid_request","message":"unknown member \"size\""}}`,
 		429: `{"error":{"code":"throttled","message":"short of memory"}}`,
+		503: `{"error":{"code":"audit_blocked","message":"cannot write the audit log"}}`,
 	}
 
 	for name, row := range map[string]struct {
@@ -26,9 +27,10 @@ func TestThrottledPartIsRetriedOnlyIfTheNodeKnowsTheSize(t *testing.T) {
 		sizes    []int64
 		succeeds bool
 	}{
-		"busy node":       {[]int{429, 200}, []int64{size, size}, true},
-		"older node":      {[]int{400, 200}, []int64{size, 0}, true},
-		"busy older node": {[]int{400, 429, 200}, []int64{size, 0}, false},
+		"busy node":          {[]int{429, 200}, []int64{size, size}, true},
+		"busy after a doubt": {[]int{503, 429, 200}, []int64{size, size, size}, true},
+		"older node":         {[]int{400, 200}, []int64{size, 0}, true},
+		"busy older node":    {[]int{400, 429, 200}, []int64{size, 0}, false},
 	} {
 		var sizes []int64
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
