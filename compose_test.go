@@ -41,7 +41,9 @@ func TestCertsScriptAddsOnlyMissingVariables(t *testing.T) {
 	const container = `[ $1 = ps ] && echo id || printf '%s\n' LOCKSTEP_GID=65532:7 `
 	const backups = "LOCKSTEP_BACKUP_DIR=./backups\n"
 	for name, c := range map[string]struct{ docker, before, want, warning string }{
-		"new": {want: `LOCKSTEP_GID='\d+'\nLOCKSTEP_INIT_TOKEN='\w{32}'\nLOCKSTEP_METRICS_TOKEN='\w{32}'\n` + backups},
+		"new":                  {want: `LOCKSTEP_GID='\d+'\nLOCKSTEP_INIT_TOKEN='\w{32}'\nLOCKSTEP_METRICS_TOKEN='\w{32}'\n` + backups},
+		"Podman beside Docker": {docker: "[ $1 = ps ]", want: `LOCKSTEP_GID='77'\n(?s).*`},
+		"rootless":             {docker: "[ $1 = ps ] || echo '  rootless'", want: `LOCKSTEP_GID='0'\n(?s).*`},
 		"own values": {before: "export LOCKSTEP_GID=1\nLOCKSTEP_INIT_TOKEN=own",
 			want: `export LOCKSTEP_GID=1\nLOCKSTEP_INIT_TOKEN=own\nLOCKSTEP_METRICS_TOKEN='\w{32}'\n` + backups},
 		"containers": {docker: container + "'LOCKSTEP_INIT_TOKEN=a #b' LOCKSTEP_METRICS_TOKEN=m", before: backups,
@@ -60,6 +62,8 @@ func TestCertsScriptAddsOnlyMissingVariables(t *testing.T) {
 				"deploy/certs.sh": string(script), ".env": c.before, "certs/ca.pem": "",
 				"dist/lockstep": "#!/bin/sh\ntouch certs/$3.pem certs/$3-key.pem",
 				"dist/docker":   "#!/bin/sh\n" + c.docker,
+				"dist/podman":   "#!/bin/sh\necho '  rootless: true'",
+				"dist/id":       "#!/bin/sh\necho 77",
 			} {
 				file = filepath.Join(dir, file)
 				err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(content), 0o755))

@@ -36,7 +36,8 @@ containers() {
 
 # group prints your group's ID inside a container. A rootless engine maps it to 0.
 group() {
-  if { docker info || podman info; } 2>/dev/null | grep -E '^ *rootless(: true)?$' >/dev/null; then echo 0; else id -g; fi
+  engine=$(command -v docker || echo podman)
+  if "$engine" info 2>/dev/null | grep -E '^ *rootless(: true)?$' >/dev/null; then echo 0; else id -g; fi
 }
 
 # Existing containers keep their values, even a missing token: after any change, 'up' would recreate and seal them.
