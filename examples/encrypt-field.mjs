@@ -1,4 +1,4 @@
-// Encrypts one field of a record through the REST API, with Node 18 or later: node encrypt-field.mjs
+// Encrypts one field of a record through the REST API, with Node 20 or later: node encrypt-field.mjs
 //
 // The encryption context says which record the field belongs to. A ciphertext that is copied to another record fails
 // to decrypt there.

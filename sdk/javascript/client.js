@@ -305,6 +305,7 @@ export class Client {
   async #send(request) {
     const began = performance.now();
     let deadline = began + LONGEST_CALL;
+    request.firstTurnAt = undefined;
     let untried = this.#nodes.slice(0, request.once ? 1 : undefined);
     const readyAt = this.#nodes.map(() => began);
     /** @type {LockstepError[]} */
@@ -334,7 +335,7 @@ export class Client {
         untried = rateLimited ? [] : untried.filter((other) => other !== node);
       }
 
-      deadline = Math.min(deadline, began + this.#retryForMs);
+      deadline = Math.min(deadline, (request.firstTurnAt ?? began) + this.#retryForMs);
       const wait = Math.max(0, Math.min(...readyAt) - performance.now()) + pause * (1 + Math.random());
       if (performance.now() + wait >= deadline) throw combine(errors.filter(Boolean));
       await sleep(wait, undefined, { ref: false });
@@ -396,6 +397,8 @@ export class Client {
 class Request {
   inFlight = false; // The running attempt has sent the request.
   inDoubt = false; // An earlier attempt may have applied the write.
+  /** @type {number | undefined} */
+  firstTurnAt; // The time for retries starts here, because a backlog can take longer than that.
 
   /**
    * @param {string} method @param {string} path @param {object | undefined} body
@@ -463,6 +466,7 @@ class Node {
     const turn = queue.enter();
     try {
       if (turn) await turn;
+      request.firstTurnAt ??= performance.now();
       request.signal?.throwIfAborted();
       // If the node has failed during the wait, the whole queue moves on, and so costs one timeout.
       if (this.silent && this.failedAt > failedAt) throw new LockstepError("unavailable", this.silent);

@@ -147,6 +147,19 @@ test("a crowd shares few connections, and waits for a frozen node once", async (
   assert.ok(seen.frozen <= 32 && seen.healthy <= 64, inspect(seen));
 });
 
+test("a lost connection does not fail a backlog that is older than the time for retries", async (t) => {
+  let requests = 0;
+  const node = await mock(t, (request, response) => {
+    const number = ++requests;
+    if (number <= 32) setTimeout(() => number === 1 ? request.socket.destroy() : answer(request, response), 1100);
+    else answer(request, response);
+  });
+
+  const mocked = new Client({ addr: node.url, sessionToken: "t", retryForMs: 1000, timeoutMs: 30_000 });
+  const results = await Promise.allSettled(Array.from(Array(100), () => mocked.call("POST", "/v1/random")));
+  assert.equal(results.filter(({ status }) => status === "rejected").length, 1);
+});
+
 test("aborted calls leave the queue without a connection", async (t) => {
   const node = await mock(t, answer);
   let connections = 0;
