@@ -429,8 +429,12 @@ func (c *Cluster) Kill() {
 // Init initializes the cluster through the first node, retrying until it succeeds.
 func (c *Cluster) Init() {
 	c.TB.Helper()
+	request := client.InitRequest{Shares: 5, Threshold: 3}
 	c.Eventually(30*time.Second, "init", func(ctx context.Context) error {
-		a, err := c.Nodes[0].Client().Init(ctx, client.InitRequest{Shares: 5, Threshold: 3})
+		a, err := c.Nodes[0].Client().Init(ctx, request)
+		if kms.CodeOf(err) == kms.CodeOutcomeUnknown { // On a stalled machine, the shares can be lost.
+			request.Again, request.InitToken = true, kms.SensitiveString(c.Nodes[0].Config.InitToken)
+		}
 		if err != nil {
 			return err
 		}
