@@ -31,12 +31,20 @@ func (r *Request) awaitMembers(ctx context.Context, result *Result) {
 		defer cancel()
 	}
 	if r.Call.Wait != WaitAll {
-		if unconfirmed, all := r.gate.Node.AwaitPresent(ctx, r.index); !all {
+		if unconfirmed, all := r.awaitPresent(ctx); !all {
 			result.Unconfirmed, result.AwaitingSites = unconfirmed, r.absentSites(ctx)
 		}
 	} else if awaiting, err := r.awaitAll(ctx); err != nil || len(awaiting) > 0 {
 		result.Awaiting, result.AwaitingSites = append([]string{}, awaiting...), r.awaitedSites(ctx, awaiting)
 	}
+}
+
+// awaitPresent waits for the members that are in contact. If one has just hung, the request frees its slot. Without a
+// place in the waiting room, it keeps the slot and goes on waiting, because the change has been made.
+func (r *Request) awaitPresent(ctx context.Context) (unconfirmed []string, all bool) {
+	await := func(context.Context) { unconfirmed, all = r.gate.Node.AwaitPresent(ctx, r.index) }
+	r.Wait(ctx, await, r.Scope.Account, r.Scope.Account+"/"+r.identity())
+	return unconfirmed, all
 }
 
 // awaitAll waits until every member has applied the request's change or ctx ends, and returns the members that are

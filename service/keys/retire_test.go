@@ -137,6 +137,37 @@ func TestRotationAndRetirementWaitForOtherNodes(t *testing.T) {
 	}
 }
 
+// waitingRoom is a channel that is closed once a request has given up its slot.
+type waitingRoom chan struct{}
+
+func (waitingRoom) Reserve(int) error { return nil }
+
+func (w waitingRoom) MoveToWaitingRoom(...string) error {
+	close(w)
+	return nil
+}
+
+func TestRotationFreesItsSlotWhileAMemberHangs(t *testing.T) {
+	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	key, _ := rotatedTwice(t, alice)
+	moved := make(waitingRoom)
+	w.SetFaults(servicetest.Faults{AwaitAll: func(ctx context.Context, _ uint64) ([]string, error) {
+		select {
+		case <-moved:
+			return nil, nil
+		case <-ctx.Done():
+			return []string{"hung"}, nil
+		}
+	}})
+
+	call := servicetest.Call(w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
+	call.Capacity = moved
+	result, err := w.Service.Do(t.Context(), call)
+	if err != nil || len(result.Unconfirmed) > 0 {
+		t.Errorf("got %+v and %v, want the request to free its slot and then be confirmed", result, err)
+	}
+}
+
 func TestEnablingTheSamePeriodKeepsTheRotationDate(t *testing.T) {
 	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
