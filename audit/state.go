@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/internal/hung"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
@@ -136,7 +135,7 @@ type stateFile struct {
 	began    atomic.Int64  // current.began, for callers that must not wait for a write
 	synced   atomic.Bool   // the file and its name have been synced in this run
 	patience time.Duration // immutable: how long a sink waits for the file
-	disk     hung.Guard
+	overdue  atomic.Int32  // operations that have exceeded patience and still run
 
 	mu      sync.Mutex // not held during a sync
 	current state      // guarded by mu; its sinks are in the order of Options.Sinks
@@ -200,17 +199,26 @@ func (f *stateFile) rewind(end Found, i int, pos chainPos) {
 	})
 }
 
-// unlessHung runs an operation on the file, but does not let a hung data disk block the sinks.
+// unlessHung runs an operation on the file, but does not let a hung data disk block the sinks. Unlike a
+// hung.Guard, it never tries again beside a stuck operation: that one would later overwrite the newer state.
 func (f *stateFile) unlessHung(operation func()) {
-	if f.path == "" {
+	if f.path == "" || f.overdue.Load() > 0 {
 		return
 	}
-	_, err := hung.Within(f.patience, &f.disk, func() (struct{}, error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
 		operation()
-		return struct{}{}, nil
-	})
-	if err != nil {
+	}()
+	select {
+	case <-done:
+	case <-time.After(f.patience):
+		f.overdue.Add(1)
 		f.report(errStateHung)
+		go func() {
+			<-done
+			f.overdue.Add(-1)
+		}()
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -499,31 +498,6 @@ func TestHungDataDiskBlocksNoSink(t *testing.T) {
 		}
 		close(repaired)
 		synctest.Wait()
-		h.calls(1, nil)
-		must(t, h.Stats().StateError)
-	})
-}
-
-func TestStateIsSavedAgainAlthoughOneSyncStaysStuck(t *testing.T) {
-	onHost(t, "sync", func(t *testing.T, h *host) {
-		var stuck atomic.Bool
-		never := make(chan struct{})
-		defer close(never)
-		defer func(sync func(*os.File) error) { platform.Sync = sync }(platform.Sync)
-		platform.Sync = func(f *os.File) error {
-			if f.Name() == h.options.StateFile && !stuck.Swap(true) {
-				<-never
-			}
-			return nil
-		}
-		h.options.Require = 2
-		h.start()
-		h.calls(3, nil)
-		if err := h.Stats().StateError; !errors.Is(err, errStateHung) {
-			t.Errorf("got %v while the disk hangs, want %v", err, errStateHung)
-		}
-
-		<-time.After(time.Minute)
 		h.calls(1, nil)
 		must(t, h.Stats().StateError)
 	})
