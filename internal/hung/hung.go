@@ -3,14 +3,15 @@ package hung
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 )
 
-// pausePerStuckCall keeps the stuck calls of one caller below 60 in a day, and 1,100 in a year.
+// pausePerStuckCall keeps the stuck calls of one sequential caller below 60 in a day, and 1,100 in a year.
 const pausePerStuckCall = time.Minute
 
-// A Guard limits the stuck calls to one file system, each of which holds a thread. After a call is abandoned, further
+// A Guard limits the stuck calls to one file system, each of which holds a thread. After a call times out, further
 // calls fail at once until it returns. They also resume after a pause that grows with each stuck call, because a call
 // can stay stuck even after its file system is mounted again. The zero value is ready to use.
 type Guard struct {
@@ -42,7 +43,7 @@ func Call[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) 
 	case <-ctx.Done():
 	}
 
-	g.abandon(began)
+	g.abandon(began, errors.Is(ctx.Err(), context.DeadlineExceeded))
 	go func() {
 		<-done
 		if secret, ok := any(value).(interface{ Wipe() }); ok {
@@ -69,14 +70,16 @@ func (g *Guard) pauses(now time.Time) bool {
 	return now.Before(g.resume)
 }
 
-func (g *Guard) abandon(began time.Time) {
+func (g *Guard) abandon(began time.Time, timedOut bool) {
 	if g == nil {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.stuck++
-	g.resume = began.Add(time.Duration(g.stuck) * pausePerStuckCall)
+	if timedOut { // A caller that has left shows nothing about the file system.
+		g.resume = began.Add(time.Duration(g.stuck) * pausePerStuckCall)
+	}
 }
 
 func (g *Guard) returned() {

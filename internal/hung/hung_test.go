@@ -56,6 +56,16 @@ func TestGuardResumesWhenTheStuckCallReturns(t *testing.T) {
 	})
 }
 
+func TestGuardDoesNotPauseAfterACancelledCall(t *testing.T) {
+	var g Guard
+	ctx, cancel := context.WithCancel(t.Context())
+	_, _ = Call(ctx, &g, func() (int, error) { cancel(); <-t.Context().Done(); return 0, nil })
+
+	if got, err := Call(t.Context(), &g, func() (int, error) { return 7, nil }); got != 7 {
+		t.Errorf("got %d and %v, want 7", got, err)
+	}
+}
+
 func TestGuardBoundsStuckCallsAndResumesAfterARemount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g Guard
