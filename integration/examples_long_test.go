@@ -129,7 +129,7 @@ func TestExamples(t *testing.T) {
 func testInstalledClients(t *testing.T, env []string) {
 	need.Program(t, "npm")
 	need.Program(t, "git")
-	if exec.Command("/usr/bin/python3", "-c", "import pip, setuptools, wheel").Run() != nil {
+	if exec.Command("/usr/bin/python3", "-c", "import setuptools, wheel, pip").Run() != nil {
 		need.Missing(t, "pip is missing (apt-get install python3-pip python3-setuptools python3-wheel)")
 	}
 	dir := t.TempDir()
