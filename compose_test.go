@@ -41,9 +41,7 @@ func TestCertsScriptAddsOnlyMissingVariables(t *testing.T) {
 	const container = `[ $1 = ps ] && echo id || printf '%s\n' LOCKSTEP_GID=65532:7 `
 	const backups = "LOCKSTEP_BACKUP_DIR=./backups\n"
 	for name, c := range map[string]struct{ docker, before, want, warning string }{
-		"new":                  {want: `LOCKSTEP_GID='\d+'\nLOCKSTEP_INIT_TOKEN='\w{32}'\nLOCKSTEP_METRICS_TOKEN='\w{32}'\n` + backups},
-		"Podman beside Docker": {docker: "[ $1 = ps ]", want: `LOCKSTEP_GID='77'\n(?s).*`},
-		"rootless":             {docker: "[ $1 = ps ] || echo '  rootless'", want: `LOCKSTEP_GID='0'\n(?s).*`},
+		"new": {want: `LOCKSTEP_GID='\d+'\nLOCKSTEP_INIT_TOKEN='\w{32}'\nLOCKSTEP_METRICS_TOKEN='\w{32}'\n` + backups},
 		"own values": {before: "export LOCKSTEP_GID=1\nLOCKSTEP_INIT_TOKEN=own",
 			want: `export LOCKSTEP_GID=1\nLOCKSTEP_INIT_TOKEN=own\nLOCKSTEP_METRICS_TOKEN='\w{32}'\n` + backups},
 		"containers": {docker: container + "'LOCKSTEP_INIT_TOKEN=a #b' LOCKSTEP_METRICS_TOKEN=m", before: backups,
@@ -55,6 +53,9 @@ func TestCertsScriptAddsOnlyMissingVariables(t *testing.T) {
 		"other containers": {docker: container + "LOCKSTEP_INIT_TOKEN=theirs", before: "LOCKSTEP_INIT_TOKEN=own\n",
 			want: "LOCKSTEP_INIT_TOKEN=own\nLOCKSTEP_GID='7'\n" + backups, warning: "INIT_TOKEN in .env differs"},
 		"no access to Docker": {docker: "exit 1", want: backups, warning: "'docker ps' failed"},
+
+		"Podman beside Docker": {docker: "[ $1 = ps ]", want: `LOCKSTEP_GID='77'\n(?s).*`},
+		"rootless":             {docker: "[ $1 = ps ] || echo '  rootless'", want: `LOCKSTEP_GID='0'\n(?s).*`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
