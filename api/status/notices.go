@@ -3,7 +3,6 @@ package status
 import (
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
@@ -50,9 +49,6 @@ const (
 	needsUptime = "the 30-day estimate needs six hours of uptime"
 )
 
-// IsStillMeasuring reports whether an entry of Unchecked ends by itself.
-func IsStillMeasuring(gap string) bool { return strings.HasSuffix(gap, needsUptime) }
-
 // growthGap says why a node that reports its disks cannot give notice of a full one.
 func (n *Reported) growthGap() (subject, reason string) {
 	_, hasDisks := n.Sample.Value("lockstep_disk_remaining_seconds")
@@ -63,11 +59,6 @@ func (n *Reported) growthGap() (subject, reason string) {
 		return diskGrowth, needsUptime
 	}
 	return "", ""
-}
-
-// GrowthGaps returns the entries of unchecked that are about disk growth.
-func GrowthGaps(unchecked []string) []string {
-	return slices.DeleteFunc(slices.Clone(unchecked), func(s string) bool { return !strings.Contains(s, diskGrowth) })
 }
 
 // JudgeCollected takes the findings about disks and certificates from the cluster status, for the nodes whose metrics

@@ -45,7 +45,9 @@ var warningKinds = map[wire.WarningCode]*Kind{
 }
 
 // WarningCodes returns the warning codes of this release.
-func WarningCodes() []wire.WarningCode { return slices.Sorted(maps.Keys(warningKinds))[1:] }
+func WarningCodes() []wire.WarningCode {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(warningKinds)), func(c wire.WarningCode) bool { return c == "" })
+}
 
 var reasons = []*Kind{auditBlocked, clock, digestSplit, disk, noLease, noQuorum, notInitialized, quarantined,
 	sealConfig, sealedReason, stopping}
@@ -161,6 +163,14 @@ func collected(a *kms.ClusterStatusAnswer) (all []Finding) {
 	}
 	return all
 }
+
+// GrowthGaps returns the entries of a cluster status's Unchecked, which are only text, that are about disk growth.
+func GrowthGaps(unchecked []string) []string {
+	return slices.DeleteFunc(slices.Clone(unchecked), func(s string) bool { return !strings.Contains(s, diskGrowth) })
+}
+
+// IsStillMeasuring reports whether an entry of Unchecked ends by itself.
+func IsStillMeasuring(gap string) bool { return strings.HasSuffix(gap, needsUptime) }
 
 // connectionKind returns the kind that the error of a connection indicates, or nil. If other nodes respond, a proxy may
 // merely report that this one is down.
