@@ -42,9 +42,10 @@ var statKeyFile = os.Stat
 type keyFile struct {
 	path  string
 	mount *hung.Guard
+	turn  chan struct{} // full during a read, because the guard learns of a hang only once a read has timed out
 }
 
-func newKeyFile(path string) keyFile { return keyFile{path, new(hung.Guard)} }
+func newKeyFile(path string) keyFile { return keyFile{path, new(hung.Guard), make(chan struct{}, 1)} }
 
 // WriteFile creates a file with a new key, readable only by its owner. It fails if the file exists.
 func WriteFile(path string) (err error) {
@@ -73,11 +74,21 @@ func (k keyFile) readInTime(ctx context.Context) (secret.Bytes, error) {
 	ctx, cancel := context.WithTimeout(ctx, fileTimeout)
 	defer cancel()
 
-	key, err := hung.Call(ctx, k.mount, k.read)
+	key, err := k.readInTurn(ctx)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return nil, fmt.Errorf("the file system of %s does not respond: %w", k.path, err)
 	}
 	return key, err
+}
+
+func (k keyFile) readInTurn(ctx context.Context) (secret.Bytes, error) {
+	select {
+	case k.turn <- struct{}{}:
+		defer func() { <-k.turn }()
+		return hung.Call(ctx, k.mount, k.read)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // read returns the key. The caller must wipe it.

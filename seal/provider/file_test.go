@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -35,14 +36,18 @@ func TestKeyFileOnAHungMount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		var callers sync.WaitGroup
 		for range 3 {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			_, err := p.Decrypt(ctx, "cluster", "name", nil)
-			cancel()
-			if want := path + " does not respond"; err == nil || !strings.Contains(err.Error(), want) {
-				t.Fatalf("the error is %v, want %q", err, want)
-			}
+			callers.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				_, err := p.Decrypt(ctx, "cluster", "name", nil)
+				if want := path + " does not respond"; err == nil || !strings.Contains(err.Error(), want) {
+					t.Errorf("the error is %v, want %q", err, want)
+				}
+			})
 		}
+		callers.Wait()
 		if _, _, err := p.Encrypt(t.Context(), "cluster", make([]byte, keySize)); err == nil {
 			t.Error("a call without a deadline waited for the mount, want an error")
 		}
