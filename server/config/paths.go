@@ -60,6 +60,9 @@ const (
 	resolveTimeout = time.Second // limits the wait for a file system that hangs
 )
 
+// evalSymlinks is a variable so that tests can fake a hung mount.
+var evalSymlinks = filepath.EvalSymlinks
+
 // resolvePath makes path absolute and resolves its symbolic links. Components that do not exist yet are kept as
 // written, below the resolved parent. If the file system does not respond in time, path is returned unchanged.
 func resolvePath(path string) string {
@@ -77,7 +80,7 @@ func followSymlinks(path string, links int) string {
 	if err != nil {
 		return filepath.Clean(path) // Abs fails only if the working directory is unknown.
 	}
-	if real, err := filepath.EvalSymlinks(abs); err == nil {
+	if real, err := evalSymlinks(abs); err == nil {
 		return real
 	}
 	parent, name := filepath.Split(abs)

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestBaseDir(t *testing.T) {
@@ -30,4 +32,19 @@ func TestBaseDir(t *testing.T) {
 			t.Errorf("%+v: %q, %q, %q, %v", tt, c.DataDir, c.Audit.File, c.APITLS.CAFile, err)
 		}
 	}
+}
+
+func TestResolvePathGivesUpOnAHungMount(t *testing.T) {
+	defer func() { evalSymlinks = filepath.EvalSymlinks }()
+	synctest.Test(t, func(t *testing.T) {
+		evalSymlinks = func(path string) (string, error) {
+			<-t.Context().Done()
+			return path, nil
+		}
+
+		began := time.Now()
+		if got := resolvePath("backups"); got != "backups" || time.Since(began) != resolveTimeout {
+			t.Errorf("got %q after %v, want the unchanged path after %v", got, time.Since(began), resolveTimeout)
+		}
+	})
 }
