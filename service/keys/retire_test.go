@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -223,6 +224,28 @@ func TestVersionUsageComesFromEveryNode(t *testing.T) {
 	u = servicetest.LastUsage(t, p.Node, p.Alice, key).VersionUsage
 	if age := kms.Time(p.Now()).Sub(u.KnownSince); age > time.Minute || u.Versions[0].LastDecrypt != nil {
 		t.Errorf("got uses known for %s, want them known only since the unsealing", age)
+	}
+}
+
+// Otherwise, a hung member would delay the call twice.
+func TestLastUsageAsksItsQuestionsAtOnce(t *testing.T) {
+	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	key, _ := rotatedTwice(t, alice)
+	meeting := make(chan struct{})
+	var overlapping atomic.Int32
+	w.SetFaults(servicetest.Faults{BeforeAsk: func() {
+		select {
+		case meeting <- struct{}{}:
+		case <-meeting:
+		case <-time.After(5 * time.Second):
+			return
+		}
+		overlapping.Add(1)
+	}})
+
+	alice.Must(t, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})
+	if got := overlapping.Load(); got != 2 {
+		t.Errorf("%d questions overlapped, want 2", got)
 	}
 }
 

@@ -249,6 +249,10 @@ func (m fakeCluster) Copies() ceremony.Copies {
 // Ask implements gate.Cluster.
 func (m fakeCluster) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
 	f := m.currentFaults()
+	if f.BeforeAsk != nil {
+		f.BeforeAsk()
+	}
+
 	alone := f.Isolated != nil && f.Isolated()
 	m.cluster.mu.Lock()
 	nodes := append([]*Node(nil), m.cluster.nodes...)

@@ -186,6 +186,7 @@ type Faults struct {
 	Sites  *kms.SitesAnswer
 	// IgnoreMembers makes the node ignore other members' requests (see gate.AskMembers).
 	IgnoreMembers bool
+	BeforeAsk     func()          // runs before the node sends a request to the other members
 	Copies        ceremony.Copies // the ages of its log, snapshots and backups that the node reports
 	// Unhealthy makes the member list report the node as unhealthy.
 	Unhealthy bool
