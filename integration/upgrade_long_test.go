@@ -25,8 +25,8 @@ import (
 // TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
 // under load. No crypto call to a running node fails, no acknowledged key is lost, and the nodes' states stay equal.
 // If the old release lacks a level, that is then taken, after which the old release can neither join nor return.
-// Otherwise every node is rolled back. The commands come from docs/deploy/upgrades.md. Recent releases are also
-// upgraded with the leader first, which that page does not advise.
+// Otherwise a key version is retired, and every node is rolled back. The commands come from docs/deploy/upgrades.md.
+// Recent releases are also upgraded with the leader first, which that page does not advise.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for release := range testcluster.Commits {
@@ -54,6 +54,11 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 			cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond
 		}})
 	u := &upgrade{t: t, c: c, key: createKey(t, c.Client(), "under load"), loads: map[*testcluster.Node]*load{}}
+	var ofFirstVersion []byte
+	if release >= level.Newest {
+		ofFirstVersion = u.rotate()
+	}
+
 	order := append(c.Followers(), c.Leader())
 	if leaderFirst {
 		slices.Reverse(order)
@@ -85,9 +90,7 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	u.checkFolderReport(order[0], release, 3)
 	if release >= level.Newest { // There is no higher level to raise to.
 		u.follow("Upgrading", 1) // Finalizing changes nothing.
-		for _, n := range order {
-			u.swapBinary(n, before)
-		}
+		u.rollBackAfterRetirement(order, before, ofFirstVersion)
 		u.end()
 		return
 	}
@@ -128,6 +131,45 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	u.leftBehind(order[0], before, now, false)
 	u.leftBehind(order[1], before, now, true)
 	u.end()
+}
+
+// rotate gives the key under load a second version, and returns a ciphertext of the first.
+func (u *upgrade) rotate() []byte {
+	u.t.Helper()
+	first, err := u.c.Client().Encrypt(background(u.t), &kms.EncryptRequest{KeyID: u.key, Plaintext: []byte("old")})
+	check(u.t, err)
+	_, err = u.c.Client().RotateKeyOnDemand(background(u.t), &kms.KeyRequest{KeyID: u.key})
+	check(u.t, err)
+	return first.CiphertextBlob
+}
+
+// rollBackAfterRetirement retires the first version of the key under load, and returns each node to an earlier binary.
+// That must keep refusing the version's ciphertext, and must not have lost the version.
+func (u *upgrade) rollBackAfterRetirement(order []*testcluster.Node, binary string, ciphertext []byte) {
+	u.t.Helper()
+	decrypt := func(n *testcluster.Node) error {
+		_, err := n.Client().Decrypt(background(u.t), &kms.DecryptRequest{CiphertextBlob: ciphertext})
+		return err
+	}
+	retire := func(before int) {
+		request := &kms.RetireKeyVersionsRequest{KeyID: u.key, Before: &before}
+		_, err := order[0].Client().RetireKeyVersions(background(u.t), request)
+		check(u.t, err)
+	}
+
+	retire(2)
+	for _, n := range order {
+		u.swapBinary(n, binary)
+		if err := decrypt(n); kms.CodeOf(err) != kms.CodeKeyDisabled {
+			u.t.Errorf("%s, after its rollback: got %v, want the retired version to be refused", n.Name, err)
+		}
+	}
+
+	u.swapBinary(order[0], testcluster.Binary(u.t))
+	retire(1)
+	for _, n := range order {
+		u.c.Eventually(30*time.Second, n.Name+" decrypts again", func(context.Context) error { return decrypt(n) })
+	}
 }
 
 // checkFolderReport reads one more secret on a node, and expects its folder's audit report to count all such reads.
