@@ -15,7 +15,7 @@ func snapshotOf(t *testing.T, v *View) *bytes.Buffer {
 	return &b
 }
 
-func TestLoadCountsOnlyWhatItDoesNotShare(t *testing.T) {
+func TestLoadSizeExcludesSharedRecords(t *testing.T) {
 	own, sibling, former := newNode(t), newNode(t), newNode(t)
 	for _, n := range []*node{own, sibling, former} {
 		n.commit(Applied, txn(1, key("a", 1)))
@@ -39,7 +39,7 @@ func TestLoadCountsOnlyWhatItDoesNotShare(t *testing.T) {
 	}
 }
 
-func TestRefusedLoadLearnsTheWholeSize(t *testing.T) {
+func TestLoadReportsTheWholeSizeOfARefusedSnapshot(t *testing.T) {
 	n := newNode(t)
 	n.commit(Applied, txn(1, key("a", 1), key("b", 1), key("c", 1)))
 

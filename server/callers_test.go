@@ -46,7 +46,7 @@ func outsiderOf(t *testing.T, n *node) *transport.Transport {
 	return outsider
 }
 
-func TestOutsiderMayCallOnlyTheOpenMethods(t *testing.T) {
+func TestPeerMethodsRefuseNonMembersUnlessListed(t *testing.T) {
 	t.Parallel()
 	n, _ := startUnsealed(t)
 	outsider := outsiderOf(t, n)

@@ -148,7 +148,7 @@ func TestCausesArePlainEnglish(t *testing.T) {
 	}
 }
 
-func TestMergeComesBeforeARelease(t *testing.T) {
+func TestAdviceMergesABackupBeforeResumingHeldBackups(t *testing.T) {
 	got := steps([]Finding{backupHeld.With(), noPeers.With("a"), backupAhead.With("a", "file")})
 	if checks(got) != "backup_ahead backup_held no_peers" {
 		t.Error(got)

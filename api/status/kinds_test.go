@@ -41,7 +41,7 @@ func TestEveryKindHasATextAndAdvice(t *testing.T) {
 	}
 }
 
-func TestArgumentsStayText(t *testing.T) {
+func TestFindingDoesNotExpandPlaceholdersInArguments(t *testing.T) {
 	if got := auditSink.With("{sink}", "%s{node}").Text(); !strings.HasPrefix(got, "{sink}: the audit sink %s{node} ") {
 		t.Error(got)
 	}
@@ -82,7 +82,7 @@ func declaredKinds(t *testing.T) map[string]*Kind {
 	return byName
 }
 
-func TestCallsFillEveryPlaceholder(t *testing.T) {
+func TestFindingsGetAnArgumentForEveryPlaceholder(t *testing.T) {
 	byName, calls := declaredKinds(t), 0
 	for _, dir := range []string{".", "../../cmd/lockstep", "../../cmd/lockstep/internal/statuscmd"} {
 		paths, _ := filepath.Glob(filepath.Join(dir, "*.go"))

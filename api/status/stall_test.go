@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-func TestRestartOfAStalledLeaderNeedsProof(t *testing.T) {
+func TestStallAdvisesARestartOnlyIfTheOtherNodesAreHealthy(t *testing.T) {
 	well := ledByB
 	well.Members, well.Voters, well.UnreachablePeers = 3, 3, &[]wire.UnreachablePeer{}
 	well.Votes = true
@@ -26,7 +26,7 @@ func TestRestartOfAStalledLeaderNeedsProof(t *testing.T) {
 	}
 }
 
-func TestInodes(t *testing.T) {
+func TestJudgeInodesThresholds(t *testing.T) {
 	for _, row := range []struct {
 		free, total float64
 		want        string

@@ -244,7 +244,7 @@ func TestWhoIsLocal(t *testing.T) {
 }
 
 // Istio's sidecar forwards every pod's connection from 127.0.0.6 to the pod's own address.
-func TestLocalCallerAlsoArrivesAtLoopback(t *testing.T) {
+func TestInitTreatsOnlyConnectionsToLoopbackAsLocal(t *testing.T) {
 	for _, tt := range []struct {
 		to    net.Addr
 		local bool

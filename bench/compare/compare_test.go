@@ -128,7 +128,7 @@ func TestSelectRows(t *testing.T) {
 	}
 }
 
-func TestOpenBaosRowWithoutItsProgram(t *testing.T) {
+func TestOpenBaoRowIsOmittedWithoutItsProgram(t *testing.T) {
 	rows, err := options{rows: "*"}.available(slices.Clone(allRows))
 	if err != nil || len(rows) != len(allRows)-1 || slices.Contains(names(rows), baoRow) {
 		t.Errorf("got %v, %v, want every row but %s", names(rows), err, baoRow)

@@ -167,7 +167,7 @@ func TestWhichResponsesAreRetried(t *testing.T) {
 	})
 }
 
-func TestWhichRefusalsSettleAWriteInDoubt(t *testing.T) {
+func TestClientErrorAfterARetryOfAnUncertainWrite(t *testing.T) {
 	t.Parallel()
 	inEach(t, languages, func(t *testing.T, language string) {
 		s := newScript(t, 4)

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 )
 
-func TestOnlyEntriesWithoutProgressAreStalled(t *testing.T) {
+func TestStallDetectionIgnoresReplicationThatProgresses(t *testing.T) {
 	type intake = consensus.Intake
 	fixed := func(uint64) (commit, last uint64) { return 10, 11 }
 	queuing := func(s uint64) (commit, last uint64) { return 10, 11 + s }

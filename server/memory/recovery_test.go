@@ -9,7 +9,7 @@ import (
 const mib = 1 << 20
 
 // With this state, a node was killed at 136 MiB and ran at 144 MiB.
-func TestPoliciesCountTwiceAtAnUnseal(t *testing.T) {
+func TestLimitToUnsealCountsDecryptedPolicies(t *testing.T) {
 	policies := fsm.Size{Bytes: 51_000_000, Records: 40_000, Decrypted: 34_000_000}
 	secrets := fsm.Size{Bytes: policies.Bytes, Records: policies.Records}
 	for _, row := range []struct {

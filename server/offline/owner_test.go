@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 )
 
-func TestFilesOfRootAreFoundAndTheAdviceFreesThem(t *testing.T) {
+func TestCheckOwnersFindsRootOwnedFilesAndAdvisesAFix(t *testing.T) {
 	need.Root(t, "give files to another user")
 	const service = 64321
 	dir, logs := t.TempDir(), t.TempDir()

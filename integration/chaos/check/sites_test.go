@@ -84,7 +84,7 @@ func TestDuties(t *testing.T) {
 	}
 }
 
-func TestInterruptedRestoreExcusesOnlyItsBlock(t *testing.T) {
+func TestCheckerExcusesOnlyTheOutageOfAnInterruptedRestore(t *testing.T) {
 	const blocked = "A backup is being restored"
 	for name, tt := range map[string]struct {
 		outage  Attempt

@@ -71,7 +71,7 @@ func TestEveryVariableCanBeOverridden(t *testing.T) {
 }
 
 // The patch of an upgrade would otherwise remove both entries.
-func TestVariableThatIsInstalledTwiceStaysSo(t *testing.T) {
+func TestUpgradeKeepsADuplicateEnvironmentVariable(t *testing.T) {
 	const installed = `{"spec": {"template": {"spec": {"containers": [{"name": "sidecar"}, {"name": "lockstep",
 		"env": [{"name": "LOCKSTEP_DATA_DIR"}, {"name": "LOCKSTEP_PEERS"}, {"name": "LOCKSTEP_DATA_DIR"}]}]}}}}`
 	chart := load(t)

@@ -84,7 +84,7 @@ func FuzzKeyFile(f *testing.F) {
 	})
 }
 
-func TestFilesThatMayGiveOtherMaterialHaveAWarning(t *testing.T) {
+func TestKeyImportWarnsOfAmbiguousFiles(t *testing.T) {
 	der, forms := keyForms(t)
 	key := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	const (
