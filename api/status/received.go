@@ -176,6 +176,7 @@ func IsStillMeasuring(gap string) bool { return strings.HasSuffix(gap, needsUpti
 // merely report that this one is down.
 func connectionKind(err string, othersRespond bool) *Kind {
 	says := func(words string) bool { return strings.Contains(err, words) }
+	proxyRefuses := says("Forbidden") || says("Proxy Authentication") || says("proxyconnect")
 	switch {
 	case says("certificate has expired"):
 		return expired
@@ -183,8 +184,7 @@ func connectionKind(err string, othersRespond bool) *Kind {
 		return wrongHost
 	case says("signed by unknown authority"):
 		return unknownCA
-	case says("NO_PROXY") && (says("Forbidden") || says("Proxy Authentication") || says("proxyconnect") ||
-		!othersRespond):
+	case says("NO_PROXY") && (proxyRefuses || !othersRespond):
 		return proxy
 	}
 	return nil

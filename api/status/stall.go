@@ -11,8 +11,11 @@ func (r *Report) judgeStall(h *wire.HealthAnswer, text string) {
 	c := r.census()
 	isAtRisk := func(n *Reported) bool {
 		o := n.Health
-		return o == nil || o.UnreachablePeers == nil || len(*o.UnreachablePeers) > 0 || LacksDataDir(o) ||
-			(o.Name != h.Name && o.Reason != "")
+		if o == nil || o.UnreachablePeers == nil {
+			return true
+		}
+		isFailingFollower := o.Name != h.Name && o.Reason != ""
+		return isFailingFollower || len(*o.UnreachablePeers) > 0 || LacksDataDir(o)
 	}
 	voting := map[string]bool{}
 	for _, n := range r.Nodes {
