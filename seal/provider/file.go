@@ -42,7 +42,7 @@ var statKeyFile = os.Stat
 type keyFile struct {
 	path  string
 	mount *hung.Guard
-	turn  chan struct{} // full during a read, because the guard learns of a hang only once a read has timed out
+	turn  chan struct{} // full while a caller awaits its read, because only a timeout tells the guard of a hang
 }
 
 func newKeyFile(path string) keyFile { return keyFile{path, new(hung.Guard), make(chan struct{}, 1)} }
