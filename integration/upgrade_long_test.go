@@ -144,7 +144,7 @@ func (u *upgrade) rotate() []byte {
 }
 
 // rollBackAfterRetirement retires the first version of the key under load, and returns each node to an earlier binary.
-// That must keep refusing the version's ciphertext, and must not have lost the version.
+// That must refuse the version's ciphertext until one node is upgraded briefly to undo the retirement.
 func (u *upgrade) rollBackAfterRetirement(order []*testcluster.Node, binary string, ciphertext []byte) {
 	u.t.Helper()
 	decrypt := func(n *testcluster.Node) error {
@@ -167,6 +167,7 @@ func (u *upgrade) rollBackAfterRetirement(order []*testcluster.Node, binary stri
 
 	u.swapBinary(order[0], testcluster.Binary(u.t))
 	retire(1)
+	u.swapBinary(order[0], binary)
 	for _, n := range order {
 		u.c.Eventually(30*time.Second, n.Name+" decrypts again", func(context.Context) error { return decrypt(n) })
 	}
