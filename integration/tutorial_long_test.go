@@ -49,7 +49,7 @@ func TestTutorial(t *testing.T) {
 	dir := t.TempDir()
 	d := startDev(t, freeBase(t, 2), filepath.Join(dir, "data"), filepath.Join(dir, "lockstep.env"), "--vault")
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(dir, "lockstep")))
-	cmd := exec.CommandContext(background(t), "bash", "-e", "-o", "pipefail", "-c", script)
+	cmd := exec.CommandContext(background(t), "bash", "-e", "-o", "pipefail", "-c", "umask 022\n"+script)
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir, "AWS_EC2_METADATA_DISABLED=true"}
 	out, err := cmd.CombinedOutput()
@@ -60,6 +60,15 @@ func TestTutorial(t *testing.T) {
 	for i, text := range want {
 		if !strings.Contains(outputs[i], text) {
 			t.Errorf("block %d does not print %q:\n%s", i+1, text, outputs[i])
+		}
+	}
+
+	credentials, _ := filepath.Glob(filepath.Join(dir, "*.json"))
+	for _, path := range append(credentials, filepath.Join(dir, "lockstep.env")) {
+		info, err := os.Stat(path)
+		check(t, err)
+		if mode := info.Mode().Perm(); mode != 0o600 {
+			t.Errorf("%s has mode %o, want 600", path, mode)
 		}
 	}
 
