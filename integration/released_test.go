@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
@@ -321,6 +322,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 
 	before := len(readTrail(t, n))
 	n.Start()
+	submitShareTwice(c, n)
 	n.Unseal()
 	n.WaitServing()
 	verifyTrail(t, c, n)
@@ -352,6 +354,17 @@ func openDirectory(t *testing.T, release int, archive string) {
 		released.CheckPromisesOf(t, release, "audit", recordFields(t, n, before))
 	}
 	verifyTrail(t, c, n)
+}
+
+// submitShareTwice leaves a refused share in the audit trail, whose fields release 5 has promised.
+func submitShareTwice(c *testcluster.Cluster, n *testcluster.Node) {
+	c.Eventually(30*time.Second, "a repeated share is refused", func(ctx context.Context) error {
+		_, err := n.Client().Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(c.Shares[0])})
+		if kms.CodeOf(err) != kms.CodeShareDuplicate {
+			return notYet("%v", err)
+		}
+		return nil
+	})
 }
 
 // oneTimeEvents lists the events that have already happened in an archived directory, and events that a timer
