@@ -267,7 +267,7 @@ func TestSessionIsSharedAndRenewed(t *testing.T) {
 	t.Parallel()
 	rejected := refusal(401, kms.CodeUnauthenticated, "")
 	inEach(t, languages, func(t *testing.T, language string) {
-		s := newScript(t, 2)
+		s := newScript(t, 1) // A slow login would also be sent to a second node.
 		d := s.withRole(t, language)
 		d.want("", slices.Repeat([]order{encrypt()}, 20)...)
 		if n := s.loginCount(); n != 1 {
