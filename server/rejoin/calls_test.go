@@ -6,12 +6,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -44,8 +47,8 @@ func startNode(t *testing.T, path string, absent ...cluster.Peer) (n *Node, stop
 	return n, stop
 }
 
-// leftBehind returns an initialized node that knows of a later epoch, and the reach of its state.
-func leftBehind(t *testing.T, more ...fsm.Write) (*Node, membership.Reach) {
+// leftBehindDir returns the data directory of a stopped, initialized node that knows of a later epoch.
+func leftBehindDir(t *testing.T, more ...fsm.Write) string {
 	t.Helper()
 	n, stop := startNode(t, t.TempDir())
 	wait.Until(t, "a leader", func() bool { return n.Cluster.Status().CanWrite })
@@ -58,7 +61,13 @@ func leftBehind(t *testing.T, more ...fsm.Write) (*Node, membership.Reach) {
 	}
 	check(t, n.Dir.SetEpochs(fsm.FirstEpoch, fsm.FirstEpoch+1))
 	stop()
-	n, _ = startNode(t, n.Dir.Path()) // After the restart, it logs no more commands.
+	return n.Dir.Path()
+}
+
+// leftBehind returns an initialized node that knows of a later epoch, and the reach of its state.
+func leftBehind(t *testing.T, more ...fsm.Write) (*Node, membership.Reach) {
+	t.Helper()
+	n, _ := startNode(t, leftBehindDir(t, more...)) // After the restart, it logs no more commands.
 	_, reach, err := n.Cluster.LeftBehindState(t.Context())
 	check(t, err)
 	return n, reach
@@ -130,6 +139,30 @@ func TestOnlyTheStateThatWasOfferedIsRead(t *testing.T) {
 	for _, offset := range []int{-1, partSize} {
 		_, err := n.serveRead(t.Context(), transport.Peer{}, readRequest{ID: n.Dir.NodeID(), Offset: offset})
 		wantRefusal(t, err, "offset is outside")
+	}
+}
+
+// A state that is missing from the list looks lost, and the operator is then told how to give it up.
+func TestStateThatDoesNotFitIsRefusedRatherThanLeftOut(t *testing.T) {
+	t.Parallel()
+	old, stop := startNode(t, leftBehindDir(t))
+	_, reach, err := old.Cluster.LeftBehindState(t.Context())
+	check(t, err)
+	id := old.Dir.NodeID()
+	old.Restart = stop
+	check(t, setAside(t, old, id, reach))
+	n, _ := startNode(t, old.Dir.Path())
+
+	// A test cannot lower its own memory limit, so the node is given the refusal of an earlier attempt.
+	noRoom := rpc.Errorf(rpc.KindRefused, "reading it %s", needsLimit(n.Name, 64<<20))
+	n.refusals = map[string]refusal{id: {noRoom, memory.Expect(fsm.Size{}).Hard, time.Now().Add(time.Hour)}}
+	_, err = n.serveList(t.Context(), transport.Peer{}, listRequest{})
+	wantRefusal(t, err, "needs a memory limit of 64 MiB on node a1")
+
+	n.refusals[id] = refusal{noRoom, 1 << 20, time.Now().Add(time.Hour)} // The limit has been raised since.
+	offers, err := n.serveList(t.Context(), transport.Peer{}, listRequest{})
+	if err != nil || len(offers) != 1 || offers[0].ID != id {
+		t.Errorf("got %d offers and %v, want only the state %s", len(offers), err, id)
 	}
 }
 
