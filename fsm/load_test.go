@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"reflect"
 	"testing"
 )
 
@@ -36,6 +37,32 @@ func TestLoadSizeExcludesSharedRecords(t *testing.T) {
 	onlyC, bAndC := former.View().SizeBeyond(sibling.View()), former.View().SizeBeyond(own.View())
 	if got.Own.Bytes != onlyC.Bytes || got.Own.Records != 3 || got.Lacked != bAndC {
 		t.Errorf("got %+v, want %d bytes in 3 records, and to lack %+v", got, onlyC.Bytes, bAndC)
+	}
+}
+
+// Histories that have parted can give different records the same revision and timestamp.
+func TestLoadSharesNoRecordWithOtherContent(t *testing.T) {
+	for name, change := range map[string]func(*Write){
+		"body":   func(w *Write) { w.Body = []byte("sealed b") },
+		"scopes": func(w *Write) { w.Scopes = []ScopeID{{1}} },
+	} {
+		own, former := newNode(t), newNode(t)
+		w := key("a", 1)
+		own.commit(Applied, txn(1, w))
+		change(&w)
+		former.commit(Applied, txn(1, w))
+
+		other, _ := own.View().Get(KindKey, "a")
+		want, _ := former.View().Get(KindKey, "a")
+		if other.Stamp != want.Stamp {
+			t.Fatalf("%s: got the timestamps %d and %d, want equal ones", name, other.Stamp, want.Stamp)
+		}
+
+		state := New(Options{})
+		err := state.Load(snapshotOf(t, former.View()), Loading{Shared: []*View{own.View()}})
+		if got, _ := state.View().Get(KindKey, "a"); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v and %v, want %+v", name, got, err, want)
+		}
 	}
 }
 
