@@ -2,8 +2,12 @@ package archive
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -123,6 +127,39 @@ func TestDamage(t *testing.T) {
 		file[i] ^= 1 << (i % 8)
 		if whole(file[:i]) {
 			t.Fatalf("it may end at byte %d", i)
+		}
+	}
+}
+
+// In these files the snapshot and the manifest are each whole, so only their comparison shows the fault.
+func TestStreamMustMatchItsManifest(t *testing.T) {
+	c := newCluster(t, 2)
+	file, m := c.save(t)
+	end := len(magic) + int(m.Size)
+	other, otherManifest := newCluster(t, 2).save(t)
+	spliced := slices.Concat(file[:end], other[len(magic)+int(otherManifest.Size):])
+
+	changed := func(change func(*Manifest)) []byte {
+		wrong := *m
+		change(&wrong)
+		encoded := must(encoder.Marshal(&wrong))
+		proof := append(encoded, make([]byte, sha256.Size)...)
+		trailer := binary.BigEndian.AppendUint32(proof, crc32.Checksum(proof, castagnoli))
+		return slices.Concat(file[:end], binary.BigEndian.AppendUint32(trailer, uint32(len(encoded))))
+	}
+
+	for name, tt := range map[string]struct {
+		file []byte
+		want error
+	}{
+		"its own manifest":        {changed(func(*Manifest) {}), nil},
+		"another cluster's":       {spliced, errOtherState},
+		"another index":           {changed(func(m *Manifest) { m.Index++ }), errOtherState},
+		"another set of shares":   {changed(func(m *Manifest) { m.SetID[0]++ }), errOtherState},
+		"another snapshot's hash": {changed(func(m *Manifest) { m.Hash[0]++ }), errOtherState},
+	} {
+		if _, _, err := LoadStream(bytes.NewReader(tt.file), fsm.Loading{}); !errors.Is(err, tt.want) {
+			t.Errorf("%s: got %v, want %v", name, err, tt.want)
 		}
 	}
 }
