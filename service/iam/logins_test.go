@@ -4,8 +4,10 @@ import (
 	"crypto/x509"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/iam"
@@ -57,6 +59,43 @@ func TestEndedTokenIsNotRenewed(t *testing.T) {
 			if kms.CodeOf(err) != kms.CodeAccessDenied || !strings.Contains(err.Error(), "log in again") {
 				t.Errorf("got %v, want a refused renewal", err)
 			}
+		})
+	}
+}
+
+// Unlike a session token, a secret id may have been chosen by a person, so it can be guessed.
+func TestBackoffOfWrongSecretIDs(t *testing.T) {
+	for name, wrong := range map[string]iam.AppRoleLogin{
+		"secret id": {RoleID: "ci", SecretID: "guessed"},
+		"role id":   {RoleID: "guessed", SecretID: "secret"}, // Otherwise the delay would show which role ids exist.
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o := st.SessionOptions
+				o.Backoff = limit.NewBackoff(limit.BackoffConfig{Free: 1, First: time.Second, Longest: time.Minute})
+				w, _ := st.NewestWorld(t, o)
+				root := w.As(w.Root)
+				trust := st.Policy(`{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity",` +
+					`"Principal":{"Federated":"auth/approle"}}`)
+				root.Must(t, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "ci", AssumeRolePolicyDocument: trust})
+				root.Must(t, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "ci", RoleID: new("ci")})
+				root.Must(t, kms.OpImportSecretID, &kms.ImportSecretIDRequest{Name: "ci", SecretID: "secret"})
+				took := func(q iam.AppRoleLogin, code kms.Code) time.Duration {
+					start := time.Now()
+					_, err := st.DoWithProof(w.Node, atAuthMount("approle"), kms.OpAssumeRoleWithWebIdentity, &q)
+					st.Want(t, "log in", err, code)
+					return time.Since(start)
+				}
+
+				for i, want := range []time.Duration{0, time.Second, 2 * time.Second, 4 * time.Second} {
+					if got := took(wrong, kms.CodeUnauthenticated); got != want {
+						t.Errorf("failure %d: got a delay of %s, want %s", i+1, got, want)
+					}
+				}
+				if got := took(iam.AppRoleLogin{RoleID: "ci", SecretID: "secret"}, ""); got != 0 {
+					t.Errorf("the right login: got a delay of %s, want none", got)
+				}
+			})
 		})
 	}
 }
