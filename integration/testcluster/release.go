@@ -23,11 +23,12 @@ const (
 	Release5 = "a641b8c08820694c3102405c01514fe87bf211b9"
 	Release6 = "d7b159e36a06a60476cc2a6898110cca76efd5fb"
 	Release7 = "ac676f9962b152aa44eb2759b1e674e475e174df"
+	Release8 = "2079aefea8d3c0a3d676c2083cbc07ec08a1034d"
 )
 
 // Commits maps each release number to its commit.
 var Commits = map[int]string{1: Release1, 2: Release2, 3: Release3, 4: Release4, 5: Release5, 6: Release6,
-	7: Release7}
+	7: Release7, 8: Release8}
 
 // ErrNoHistory says that an earlier release cannot be built from this copy of the source.
 var ErrNoHistory = errors.New("the source of an earlier release is missing")

@@ -1,8 +1,8 @@
 // Package released records the compatibility promises of each release, as plain text in a folder releaseN. These
 // are the interfaces that programs, scripts, dashboards and configurations may rely on permanently. The tests of each
 // package compare the promises with what the package offers today. Additions are allowed, but anything removed, renamed
-// or narrowed fails the test. The Go API is checked by compiling api/client/releaseN_test.go.
-// Everything else is internal.
+// or narrowed fails the test. The Go API is checked by compiling api/client/releaseN_test.go, and the
+// Python and JavaScript clients by integration/sdk. Everything else is internal.
 //
 // Each line has one of these forms:
 //
@@ -29,7 +29,7 @@ import (
 )
 
 // Last is the number of the latest release.
-const Last = 7
+const Last = 8
 
 // CheckPromises checks that the current code keeps the compatibility promises of every release, and fails the test
 // otherwise. name selects the file of promises in each release's directory. The parameter now describes the current

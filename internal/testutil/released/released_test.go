@@ -17,6 +17,7 @@ func TestTextsStay(t *testing.T) {
 	textsStay(t, "release5", "5f166b5d936d53bf5f167fd1ecdab9b39d0b7c44aa46d18bca2f8867e46708a9")
 	textsStay(t, "release6", "dbf8bf0206d970dc8dfca4da91d01a72dc9bfebec0f3d8462694fdc03cfdf4b9")
 	textsStay(t, "release7", "59bfc18a4a0b3a07c07c3685f434af96246038232543205c4ddf542a2998ae6e")
+	textsStay(t, "release8", "6b11899ca7ad1b65ffada39821b86e4fdaac2593c235a247dee35d41f91c9939")
 }
 
 func textsStay(t *testing.T, release, digest string) {
