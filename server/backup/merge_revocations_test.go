@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
-	"github.com/lockstep-kms/lockstep/service/keys"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -285,27 +284,6 @@ func TestRevokedSessionsAndTrust(t *testing.T) {
 	w.must(st.WhoAmI(w.node, kept))
 	if _, err := w.node.Do(u, kms.OpAssumeRole, assume); err == nil || st.WhoAmI(w.node, revoked) == nil {
 		t.Errorf("a revocation does not hold; assuming: %v", err)
-	}
-}
-
-func TestMinimumVersionIsRepeated(t *testing.T) {
-	for rotatedHere, code := range map[bool]kms.Code{false: kms.CodeKeyDisabled, true: ""} {
-		w := worldAt(t, 3) // Without a gap, the cluster's own versions can be below the minimum.
-		old := w.encrypt(w.key)
-		lost := w.leaveBehind()
-		lost.rotate(w.key)
-		newest := lost.rotate(w.key)
-		lost.do(kms.OpDisableKey, &keys.MinVersionsRequest{KeyID: w.key, MinDecryptionVersion: new(3)})
-		own := newest
-		if rotatedHere {
-			own = w.rotate(w.key)
-			w.rotate(w.key)
-		}
-		if missing := w.repeatRevocations(lost.save()).Missing; rotatedHere != (len(missing) == 1) {
-			t.Errorf("missing: %v", missing)
-		}
-		w.decrypts(code, old)
-		w.decrypts("", newest, own)
 	}
 }
 

@@ -103,10 +103,11 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 			p.noteSkipped("key", m.keyARN(k), parsed.PendingDeletion+" but not in the backup: cancel the deletion "+
 				"to keep the key")
 		}
+		hadMaterial := len(k.Materials) > 0
 		if err := m.addMaterial(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {
 			return nil, err
 		}
-		m.compareMinVersions(r, p, k, theirs[max(at, 0)])
+		m.compareMinVersions(r, p, k, theirs[max(at, 0)], hadMaterial)
 	}
 	group := slices.Clone(ours)
 	for _, k := range theirs {

@@ -84,7 +84,7 @@ var keyRule = rule{
 		{of: "MultiRegion", noun: "primary region", values: reading(func(k *kms.Key) any {
 			return cmp.Or(k.MultiRegion, &kms.MultiRegion{}).Primary
 		})},
-		{of: "MinDecryption", noun: "min_decryption_version", decide: decideMinimum},
+		{of: "MinDecryption", noun: "min_decryption_version", decide: on(decideRetirement)},
 		{of: "MinEncryption", noun: "min_encryption_version", decide: decideMinimum},
 		{of: "Transit", noun: "keeping its own minimum versions in a migration", decide: apply,
 			values: reading(func(k *kms.Key) any { return k.Transit != nil && k.Transit.OwnMinimums })},
@@ -202,12 +202,6 @@ func rotationOf(k *kms.Key) any {
 	return phrase(fmt.Sprintf("every %d days", k.Rotation.Period))
 }
 
-// decideMinimum leaves raising a minimum to compareMinVersions, which changes all regions together.
-func decideMinimum(d *difference) {
-	d.irrelevant = max(d.value(d.ours).(int), d.value(d.theirs).(int)) <= 1
-	d.advice = "Set it with the Vault API, unless it would retire versions that are in use here"
-}
-
 func listImports(k *kms.Key, into map[string]any) {
 	if k.Origin != kms.OriginExternal {
 		return
@@ -288,40 +282,6 @@ func whyUnusable(theirs *kms.Key) string {
 		return "had its imported material deleted there"
 	}
 	return ""
-}
-
-// compareMinVersions raises the minimum versions of a key that has just got the backup's material. A minimum must not
-// shut out a version that only the cluster made, nor the one that encrypts.
-func (m *merger) compareMinVersions(r *gate.Request, p *plan, ours, theirs *kms.Key) {
-	if theirs.MinDecryption <= max(ours.MinDecryption, 1) && theirs.MinEncryption <= max(ours.MinEncryption, 1) {
-		return
-	}
-	c := m.compare(r, p, r.View.IDs().Key(theirs.Scope, theirs.ID))
-	base, _ := m.ancestor(r, c.ref)
-	if base, ok := base.(*kms.Key); !m.parting.changedThere(c.ref) ||
-		ok && base.MinDecryption == theirs.MinDecryption && base.MinEncryption == theirs.MinEncryption {
-		return
-	}
-	c.describe(ours)
-	const both = "min_decryption_version %d and min_encryption_version %d"
-	there := fmt.Sprintf("has "+both+" there", theirs.MinDecryption, theirs.MinEncryption)
-	onlyOurs := func(one kms.Material) bool { return int(one.Version) < theirs.MinDecryption && !theirs.Holds(one.ID) }
-	if len(ours.Materials) == 0 || max(theirs.MinDecryption, theirs.MinEncryption) > int(ours.Current().Version) ||
-		slices.ContainsFunc(ours.Materials, onlyOurs) {
-		c.missing(there + ", which would disable versions that are in use here: set these once they are unused")
-		return
-	}
-	undo := fmt.Sprintf("set "+both+" with the Vault API", ours.MinDecryption, ours.MinEncryption)
-	if !c.repeat(there, "gets at least these minimums here", undo) {
-		return
-	}
-	ours.MinDecryption = max(ours.MinDecryption, theirs.MinDecryption)
-	if ours.MinEncryption+theirs.MinEncryption > 0 {
-		ours.MinEncryption = max(ours.MinEncryption, theirs.MinEncryption, ours.MinDecryption)
-	}
-	if !slices.Contains(p.keys, ours) {
-		p.keys = append(p.keys, ours)
-	}
 }
 
 var keyPolicyRule = rule{
