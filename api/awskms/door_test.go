@@ -231,6 +231,16 @@ func TestMembersThatAWSLeavesOut(t *testing.T) {
 	}
 }
 
+func TestMissingAlgorithmIsExplained(t *testing.T) {
+	err := kms.Errorf(kms.CodeInvalidCiphertext, "Why.").WithCause(validate.ErrNoAlgorithm)
+	w := serve(&fake{err: err}, "Decrypt", "{}")
+
+	r := refused(t, w)
+	if w.Code != http.StatusBadRequest || r.Type != "InvalidCiphertextException" || r.Message != "Why." {
+		t.Errorf("got %d %+v, want 400 and InvalidCiphertextException with the message", w.Code, r)
+	}
+}
+
 func TestErrors(t *testing.T) {
 	for _, code := range kms.Codes() {
 		w := serve(&fake{err: kms.Errorf(code, "Why.")}, "ListKeys", "{}")

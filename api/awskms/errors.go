@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // exception is an error as AWS KMS reports it. SDKs decide from the name and the status whether to retry. Like AWS KMS,
@@ -126,7 +127,8 @@ func exceptionOf(err error) (exception, string) {
 	if e.Code == kms.CodeInvalidCiphertext && errors.Is(e, kms.ErrKeyStore) {
 		x = exceptions[kms.CodeKeyStoreFailed] // AWS KMS reports it like any other error of a proxy.
 	}
-	if x.omitMessage || e.Unexplained {
+	hasAdvice := errors.Is(e, validate.ErrNoAlgorithm)
+	if (x.omitMessage && !hasAdvice) || e.Unexplained {
 		return x, ""
 	}
 	return x, e.Message

@@ -318,8 +318,28 @@ func checkDecryptInput(r *gate.Request, s decryptInput) error {
 	case s.algorithm != kms.AlgorithmSymmetricDefault, s.ignoreCiphertext:
 		return nil
 	}
+
 	_, err := material.ParseHeader(s.ciphertext)
+	if err != nil && slices.Contains([]int{2048, 3072, 4096}, 8*len(s.ciphertext)) { // the sizes of RSA keys
+		return errNoAlgorithm(r, s).WithCause(validate.ErrNoAlgorithm)
+	}
 	return err
+}
+
+// errNoAlgorithm explains a ciphertext that looks like RSA, but was sent as a symmetric one. Only a caller who may
+// decrypt with the named key learns its spec.
+func errNoAlgorithm(r *gate.Request, s decryptInput) *kms.Error {
+	if ref, err := r.ParseKey(s.key); err == nil {
+		k, err := r.UseKey(ref, s.action, s.context)
+		r.TakeResource() // The audit record must not reveal the key either.
+		if err == nil && k.Usage == kms.EncryptDecrypt && k.Spec != kms.SymmetricDefault {
+			return kms.Errorf(kms.CodeInvalidCiphertext, "The encryption algorithm of the ciphertext is missing. "+
+				"For an %s key, specify the algorithm that encrypted it, such as RSAES_OAEP_SHA_256.", k.Spec)
+		}
+	}
+
+	return kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext is not valid: it was modified, or is an RSA "+
+		"ciphertext. An RSA ciphertext needs its key and encryption algorithm, and cannot be part of a batch.")
 }
 
 // sourceKey returns the authorized key that decrypts a ciphertext. A symmetric ciphertext names its key, so the request

@@ -10,6 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
+// ErrNoAlgorithm is the cause of the error for what may be an RSA ciphertext without its encryption algorithm.
+var ErrNoAlgorithm = errors.New("the encryption algorithm is missing")
+
 // template is the cause of an error from Errorf. It keeps field names apart from the arguments, which may be the
 // caller's text and must not be respelled.
 type template struct {
