@@ -65,6 +65,10 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 	// already encoded.
 	o.wait = "all"
 	ask := func(ctx context.Context, n *node, o *options) error {
+		if begun && request != nil {
+			return errors.New("the connection was lost while downloading the saved state; try again when the node " +
+				"that saved it is reachable")
+		}
 		if begun {
 			return errors.New("the connection to the node was lost during the backup; run the snapshot save again")
 		}

@@ -70,6 +70,29 @@ func TestHalfABackup(t *testing.T) {
 	}
 }
 
+func TestInterruptedDownloadOfASavedStateCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	const file = "/on/a/node/before-restore-20261201T000000Z-7-a.backup"
+	whole, err := os.ReadFile(testBackup)
+	if err != nil {
+		t.Fatal(err)
+	}
+	interrupted := &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
+		_, _ = w.Write(append(whole, make([]byte, 1<<16)...)) // The padding fills the server's buffers.
+		return io.ErrClosedPipe
+	}}
+
+	for _, verb := range []string{"merge", "restore", "verify", "inspect"} {
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true})
+		n.answers[kms.OpMergeSnapshot] = &ceremony.MergeSnapshotAnswer{Merged: true}
+		n.pages[kms.OpSaveSnapshot] = []any{interrupted}
+		holder := person{t, env, "one\ntwo\n"}
+
+		holder.gets(1, "operator snapshot "+verb+" "+file, "try again when the node that saved it is reachable")
+		holder.does("operator snapshot " + verb + " " + file)
+	}
+}
+
 func TestSnapshotRestore(t *testing.T) {
 	back := []ceremony.Revived{{What: "key", Name: testKey, How: "is enabled again"}}
 	asks := func(n *node) (all []*ceremony.RestoreSnapshotRequest) {
