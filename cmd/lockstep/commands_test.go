@@ -396,9 +396,12 @@ func (tt *commandTest) run(t *testing.T) {
 	if user, secret, _ := (&http.Request{Header: call.Auth.Header}).BasicAuth(); user+" "+secret != identity {
 		t.Errorf("identity %q", user)
 	}
-	code, stdout, _ = lockstep(t, env, tt.stdin, append(args, "-o", "json")...)
+	code, stdout, stderr = lockstep(t, env, tt.stdin, append(args, "-o", "json")...)
 	if code != 0 || !json.Valid([]byte(stdout)) || !strings.Contains(stdout, tt.json) {
 		t.Errorf("as JSON: %d %q", code, stdout)
+	}
+	if stderr != "" && !strings.HasPrefix(stderr, "Warning: ") {
+		t.Errorf("as JSON: got %q on standard error, want at most a warning", stderr)
 	}
 	n.refuse = map[*kms.Operation]error{tt.op: kms.Errorf(kms.CodeAccessDenied, "You may not.")}
 	n.refuse[kms.OpSimulatePrincipalPolicy] = n.refuse[tt.op] // who-can falls back on it.

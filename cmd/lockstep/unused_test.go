@@ -33,18 +33,19 @@ func TestUnusedKeysAreCertain(t *testing.T) {
 		change func(*page)
 		listed bool
 		says   string
+		inJSON string
 	}{
-		"never used":   {func(*page) {}, true, "trial period"},
-		"used before":  {func(p *page) { p.Keys[0].LastUsedAt = old }, true, ""},
-		"used":         {func(p *page) { p.Keys[0].LastUsedAt = recent }, false, `"uncertain": {}`},
-		"young":        {func(p *page) { p.Keys[0].CreatedAt = recent }, false, `"uncertain": {}`},
-		"restored":     {func(p *page) { p.Keys[0].TrackedSince = recent }, false, "k  restored"},
-		"unreadable":   {func(p *page) { p.Keys[0].TrackedSince = time.Time{} }, false, "unreadable"},
-		"secrets":      {func(p *page) { p.Keys[0].ProtectsSecrets = true }, false, "k  secrets"},
-		"public":       {func(p *page) { p.Keys[0].KeySpec = kms.RSA2048 }, false, "offline"},
-		"multi-region": {func(p *page) { p.Keys[0].KeyID = "mrk-1" }, false, "another region"},
-		"silent":       {func(p *page) { p.SilentNodes = 1 }, false, "missing from 1 of the nodes"},
-		"denied":       {func(p *page) { p.Keys = nil }, false, "k  kms:DescribeKey"},
+		"never used":   {func(*page) {}, true, "trial period", ""},
+		"used before":  {func(p *page) { p.Keys[0].LastUsedAt = old }, true, "", ""},
+		"used":         {func(p *page) { p.Keys[0].LastUsedAt = recent }, false, "", `"uncertain": {}`},
+		"young":        {func(p *page) { p.Keys[0].CreatedAt = recent }, false, "", `"uncertain": {}`},
+		"restored":     {func(p *page) { p.Keys[0].TrackedSince = recent }, false, "k  restored", `"k": "restored`},
+		"unreadable":   {func(p *page) { p.Keys[0].TrackedSince = time.Time{} }, false, "unreadable", "unreadable"},
+		"secrets":      {func(p *page) { p.Keys[0].ProtectsSecrets = true }, false, "k  secrets", `"k": "secrets`},
+		"public":       {func(p *page) { p.Keys[0].KeySpec = kms.RSA2048 }, false, "offline", "offline"},
+		"multi-region": {func(p *page) { p.Keys[0].KeyID = "mrk-1" }, false, "another region", "another region"},
+		"silent":       {func(p *page) { p.SilentNodes = 1 }, false, "missing from 1 of", "missing from 1 of"},
+		"denied":       {func(p *page) { p.Keys = nil }, false, "k  kms:DescribeKey", `"k": "kms:DescribeKey`},
 	} {
 		first := page{NextMarker: "more",
 			Keys: []kms.FoundKey{{KeyID: "k", KeySpec: kms.SymmetricDefault, CreatedAt: old, TrackedSince: old}}}
@@ -61,8 +62,15 @@ func TestUnusedKeysAreCertain(t *testing.T) {
 		}))
 		t.Cleanup(s.Close)
 		p := person{t, map[string]string{"LOCKSTEP_ADDR": s.URL, "LOCKSTEP_SESSION_TOKEN": "token"}, ""}
-		if out := p.gets(0, "key list --unused 90d -o json", tt.says); strings.Contains(out, "key_id") != tt.listed {
+		out := p.gets(0, "key list --unused 90d -o json", tt.inJSON)
+		if strings.Contains(out, "key_id") != tt.listed {
 			t.Errorf("%s: %s", name, out)
+		}
+		p.gets(0, "key list --unused 90d", tt.says)
+
+		_, _, said := lockstep(t, p.env, "", "key", "list", "--unused", "90d", "-o", "json")
+		if said != "" && !strings.HasPrefix(said, "Warning: ") {
+			t.Errorf("%s: got %q on standard error with JSON, want at most a warning", name, said)
 		}
 	}
 }

@@ -126,10 +126,10 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 		}
 		if !a.WantsJSON() {
 			for _, warning := range result.Warnings {
-				a.Remark("Warning: " + warning)
+				a.Warn("Warning: " + warning)
 			}
 			if len(result.NotChecked) > 0 {
-				a.Remark("Not checked: " + strings.Join(result.NotChecked, "; ") + ".")
+				a.Warn("Not checked: " + strings.Join(result.NotChecked, "; ") + ".")
 			}
 		}
 		return a.PrintChanged(result, meta, func(w io.Writer) {

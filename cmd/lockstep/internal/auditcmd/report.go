@@ -106,7 +106,7 @@ error.
 				r.Key = names.Key(args[0])
 			}
 			byName := map[string]*principalUsage{}
-			scan := scanProgress{out: c.Err, now: c.now, lastReportAt: c.now()}
+			scan := scanProgress{out: c.Progress(), now: c.now, lastReportAt: c.now()}
 			r.SilentNodes, err = eachPage(cmd.Context(), client, f.request, func(a *kms.LookupEventsAnswer) (bool, error) {
 				r.Resource = cmp.Or(r.Resource, a.Resource)
 				r.Coverage = cmp.Or(r.Coverage, a.Coverage)

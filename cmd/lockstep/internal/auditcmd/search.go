@@ -69,14 +69,16 @@ The result outcome_unknown means that a change may or may not have been applied.
 			if err != nil {
 				return err
 			}
-			if out.recordCount == 0 && (c.Width() > 0 || names.Doubts(&f.request) != nil) {
-				c.Remark(strings.Join(append([]string{"No record matches."}, names.Doubts(&f.request)...), " "))
+			if doubts := names.Doubts(&f.request); out.recordCount == 0 && doubts != nil {
+				c.Warn("No record matches. " + strings.Join(doubts, " "))
+			} else if out.recordCount == 0 && c.Width() > 0 {
+				c.Remark("No record matches.")
 			}
 			isNew := cmd.Flags().Changed("resource") // Scripts that use the other flags expect no remarks.
-			if c.Width() > 0 || isNew && !c.WantsJSON() {
+			if c.Width() > 0 || isNew {
 				out.remark(c.Remark)
 			}
-			out.warnOfGaps(c.Remark)
+			out.warnOfGaps(c.Warn)
 			complete.warnSilentNodes(c.Err, silent)
 			out.SilentNodes = silent
 			gaps := searchGaps(out.Coverage, silent)

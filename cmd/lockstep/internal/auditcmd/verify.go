@@ -98,7 +98,7 @@ func (c commands) verifyFiles(args []string, o verify.Options, complete complete
 		return err
 	}
 	defer in.close()
-	stop := showProgress(c.Err, in.files)
+	stop := showProgress(c.Progress(), in.files)
 	r, err := in.verify(o)
 	stop()
 	if err != nil {

@@ -151,7 +151,7 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 	}
 	for _, note := range notes {
 		// Scripts expect silence on standard error when all is well.
-		if isTerminal(a.Err) || strings.HasPrefix(note, revertWarning) {
+		if isTerminal(a.Progress()) || strings.HasPrefix(note, revertWarning) {
 			fmt.Fprintln(a.Err, note)
 		}
 	}

@@ -59,7 +59,7 @@ func (a commands) uploadBackup(ctx context.Context, c *client.Client, f *archive
 
 		sent += n
 		if a.CanAsk() && time.Since(told) > 2*time.Second {
-			fmt.Fprintf(a.Err, "%d%% uploaded\n", 100*uint64(sent)/f.Manifest.Size)
+			fmt.Fprintf(a.Progress(), "%d%% uploaded\n", 100*uint64(sent)/f.Manifest.Size)
 			told = time.Now()
 		}
 	}

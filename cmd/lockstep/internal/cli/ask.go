@@ -68,7 +68,7 @@ func (a *App) PrintIfSlow(text string) (done func()) {
 		return func() {}
 	}
 	told := make(chan struct{})
-	timer := time.AfterFunc(3*time.Second, func() { fmt.Fprintln(a.Err, text); close(told) })
+	timer := time.AfterFunc(3*time.Second, func() { fmt.Fprintln(a.Progress(), text); close(told) })
 	return func() {
 		if !timer.Stop() {
 			<-told

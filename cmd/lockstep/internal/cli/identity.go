@@ -31,7 +31,7 @@ type stored struct {
 	warnOfAWS       sync.Once
 	credentialsFile atomic.Pointer[string] // the value of --credentials, or nil
 
-	remarks []string // see Remark
+	remarks []string // see Warn
 
 	laterLevel atomic.Uint32              // a level of the cluster that the program does not know, or 0
 	lastTLS    atomic.Pointer[tls.Config] // of the last connection, or nil

@@ -118,7 +118,7 @@ func (a *App) resolve(r *names.Resolver, placeholder, typed string) (string, err
 	case "ACTION":
 		action, known := names.Action(typed)
 		if !known {
-			a.Remark(fmt.Sprintf("Warning: unknown action %q. Use an action such as %s.", typed,
+			a.Warn(fmt.Sprintf("Warning: unknown action %q. Use an action such as %s.", typed,
 				SimilarAction(typed)))
 		}
 		return action, nil
@@ -147,7 +147,7 @@ func SimilarAction(typed string) string {
 func (a *App) ResolvePolicy(r *names.Resolver, typed string) (string, error) {
 	arn, err := r.Policy(typed)
 	if err == nil && builtin.Named(typed) != nil && !strings.Contains(arn, "::"+builtin.Account+":") {
-		a.Remark("Warning: " + typed + " refers to this account's own policy, not to the built-in policy with the " +
+		a.Warn("Warning: " + typed + " refers to this account's own policy, not to the built-in policy with the " +
 			"same name.")
 	}
 	return arn, err

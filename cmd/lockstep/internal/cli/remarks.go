@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"os"
 
 	"golang.org/x/term"
@@ -12,21 +13,38 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Remark notes a text that SayRemarks prints. A command that fails says none, because scripts expect a single line.
+// Remark is like Warn for a text that only informs. With -o json it is dropped, because a program may take any output
+// on standard error for a problem.
 func (a *App) Remark(text string) {
+	if !a.WantsJSON() {
+		a.Warn(text)
+	}
+}
+
+// Warn notes a text that SayRemarks prints in every output format: something may be wrong, or is left to do. A command
+// that fails says none, because scripts expect a single line.
+func (a *App) Warn(text string) {
 	if a.stored != nil {
 		a.stored.remarks = append(a.stored.remarks, text)
 	}
 }
 
-// Hint is like Remark for a text that would only repeat itself in a script's log, so it needs a terminal.
+// Progress returns the writer for progress reports. It is standard error, or with -o json discards them.
+func (a *App) Progress() io.Writer {
+	if a.WantsJSON() {
+		return io.Discard
+	}
+	return a.Err
+}
+
+// Hint is like Warn for a text that would only repeat itself in a script's log, so it needs a terminal.
 func (a *App) Hint(text string) {
 	if f, ok := a.Err.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		a.Remark(text)
+		a.Warn(text)
 	}
 }
 
-// SayRemarks prints the remarks of a command that has succeeded.
+// SayRemarks prints the remarks and warnings of a command that has succeeded.
 func (a *App) SayRemarks() {
 	if a.stored != nil {
 		for _, text := range a.stored.remarks {
@@ -50,7 +68,7 @@ func (a *App) MayReadForAdvice() bool { return a.Width() > 0 }
 
 // RemarkFirstOnly is for a command about one node, which may have been given the addresses of several.
 func (a *App) RemarkFirstOnly(remedy string) {
-	if n := len(a.Addrs()); n > 1 && !a.WantsJSON() {
+	if n := len(a.Addrs()); n > 1 {
 		a.Remark(fmt.Sprintf("The request was sent only to the first of %d addresses. %s.", n, remedy))
 	}
 }
@@ -61,7 +79,7 @@ func (a *App) ReadPolicyFor(kind policy.Kind, file string) (kms.PolicyDocument, 
 	text, err := a.ReadPolicy(file)
 	if d, wrong := policy.Parse(kind, string(text)); err == nil && wrong == nil {
 		for _, w := range policy.Lint(d, vocabulary.All()) {
-			a.Remark(fmt.Sprintf("Warning for line %d of %s: %s", w.Line, inputName(file), w.Message))
+			a.Warn(fmt.Sprintf("Warning for line %d of %s: %s", w.Line, inputName(file), w.Message))
 		}
 	}
 	return text, err

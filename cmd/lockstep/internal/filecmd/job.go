@@ -83,7 +83,7 @@ func (j *job) run(ctx context.Context) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, signals...)
 	defer stop()
-	if err := j.copy(ctx, out, in, info, isTerminal(j.app.Err)); err != nil {
+	if err := j.copy(ctx, out, in, info, isTerminal(j.app.Progress())); err != nil {
 		return fmt.Errorf("%s was not written: %w", j.out, err)
 	}
 	return j.printResult()

@@ -47,7 +47,7 @@ your own access.
 			return err
 		}
 		for _, warning := range report.Warnings {
-			a.Remark("Warning: " + warning)
+			a.Warn("Warning: " + warning)
 		}
 		return a.Print(report, report.print)
 	}

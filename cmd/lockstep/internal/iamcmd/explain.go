@@ -61,7 +61,7 @@ its position, starting at 0.`,
 	}, func(w io.Writer, answer *kms.SimulateAnswer) {
 		table(w, answer)
 		if answer.Access == "" {
-			a.Remark("Warning: conditional access was not checked, because the node runs release 4 or earlier.")
+			a.Warn("Warning: conditional access was not checked, because the node runs release 4 or earlier.")
 		}
 		a.warnOf(r.Action, answer.Warning)
 	})

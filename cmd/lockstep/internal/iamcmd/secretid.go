@@ -126,7 +126,7 @@ func (a commands) secretIDIn(file []byte) (kms.SensitiveString, error) {
 	if !secretIDAssignment.Match(file) {
 		id := bytes.TrimSpace(file)
 		if bytes.ContainsAny(bytes.TrimRight(id, "="), "=\n") {
-			a.Remark("Warning: the whole input is used as the secret ID. To import from a .env file, name the " +
+			a.Warn("Warning: the whole input is used as the secret ID. To import from a .env file, name the " +
 				"variable SECRET_ID.")
 		}
 		return kms.SensitiveString(id), nil

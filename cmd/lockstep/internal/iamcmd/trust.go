@@ -43,12 +43,12 @@ func (a commands) readTrust(ctx context.Context, t trustFlags, file string) (kms
 	}
 	for _, subject := range t.subjects {
 		if strings.Contains(subject, ",") { // It is not split, because a distinguished name has commas.
-			a.Remark(fmt.Sprintf("Warning: %q is trusted as one subject. To trust several, repeat --subject.", subject))
+			a.Warn(fmt.Sprintf("Warning: %q is trusted as one subject. To trust several, repeat --subject.", subject))
 		}
 	}
 	document := webTrust(provider, t.subjects)
 	for _, warning := range policy.OpenTrust(document) {
-		a.Remark("Warning: " + warning)
+		a.Warn("Warning: " + warning)
 	}
 	return kms.PolicyDocument(document), nil
 }

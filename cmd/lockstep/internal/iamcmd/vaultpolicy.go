@@ -55,7 +55,7 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 		"POLICY FILE --set-default'.", cmp.Or(strings.Join(mounts, ", "), "auth/token/ or sys/tools/"),
 		cmp.Or(d.Region, "every region")))
 	for _, remark := range t.Remarks {
-		a.Remark("Warning: " + remark)
+		a.Warn("Warning: " + remark)
 	}
 	if len(t.KeyWildcards) > 0 {
 		a.warnOfKeyWildcards(ctx, t)
@@ -68,9 +68,10 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 	overlap := "Attached policies add up. Unlike in Vault, a denial or a more specific path in one does not limit " +
 		"another, so put overlapping rules in one file."
 	if len(t.Denials) > 0 {
-		overlap += " Another policy can still allow " + strings.Join(t.Denials, ", ") + "."
+		a.Warn(overlap + " Another policy can still allow " + strings.Join(t.Denials, ", ") + ".")
+	} else {
+		a.Remark(overlap)
 	}
-	a.Remark(overlap)
 	return kms.PolicyDocument(t.Document), nil
 }
 
@@ -84,7 +85,7 @@ func (a commands) warnOfKeyWildcards(ctx context.Context, t *vaultdraft.Translat
 		reach = "reaches " + strings.Join(names, ", ")
 	}
 
-	a.Remark(fmt.Sprintf("Warning: transit/ contains every aliased key of the account, whichever API created it. The "+
+	a.Warn(fmt.Sprintf("Warning: transit/ contains every aliased key of the account, whichever API created it. The "+
 		"wildcard in %s %s. Creating a key there claims an alias: kv.prod is alias/kv/prod, the key for new secrets "+
 		"in prod/. To confine the policy, run 'lockstep mount enable PATH --type transit', and use that mount in "+
 		"the policy and the application.", strings.Join(t.KeyWildcards, " or "), reach))

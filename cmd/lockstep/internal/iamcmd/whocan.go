@@ -100,7 +100,7 @@ func (a commands) warnOf(action string, warnings ...string) {
 	_, known := names.Action(action)
 	for _, warning := range warnings {
 		if warning != "" && (known || !strings.Contains(warning, action)) {
-			a.Remark("Warning: " + warning)
+			a.Warn("Warning: " + warning)
 		}
 	}
 }

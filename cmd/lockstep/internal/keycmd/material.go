@@ -370,7 +370,7 @@ func (a commands) writeFile(name string, content []byte, mode os.FileMode) error
 	}
 	kept, err := outfile.Write(name, content, mode)
 	if kept != "" {
-		a.Remark("The previous content of " + name + " is kept as " + kept + ".")
+		a.Warn("The previous content of " + name + " is kept as " + kept + ".")
 	}
 	return err
 }

@@ -156,7 +156,7 @@ func (a commands) remarkRetired(was, k *kms.KeyMetadata, wait string) {
 	case before == 1:
 		a.Remark("No version is retired: all versions of the key decrypt.")
 	case was != nil && was.MinDecryptionVersion > before:
-		a.Remark(fmt.Sprintf("Warning: the minimum was lowered from %d to %d, so retired versions decrypt again.",
+		a.Warn(fmt.Sprintf("Warning: the minimum was lowered from %d to %d, so retired versions decrypt again.",
 			was.MinDecryptionVersion, before))
 	default:
 		a.Remark(fmt.Sprintf("Versions below %d are retired. To accept one again, repeat this command with its "+
@@ -173,7 +173,7 @@ func (a commands) remarkRetired(was, k *kms.KeyMetadata, wait string) {
 	}
 	for _, other := range append(m.ReplicaKeys, m.PrimaryKey) {
 		if other.Region != k.Region {
-			a.Remark(fmt.Sprintf("Each region has its own minimum. To set this one in %s, run '%s --region %[1]s'.",
+			a.Warn(fmt.Sprintf("Each region has its own minimum. To set this one in %s, run '%s --region %[1]s'.",
 				other.Region, command))
 		}
 	}

@@ -102,7 +102,7 @@ func (a commands) enableKeepingPeriod(c *client.Client, ctx context.Context, r *
 	case cli.IsTransient(err):
 		return nil, err
 	case err != nil:
-		a.Remark(fmt.Sprintf("Warning: the key's current period could not be read (%s), so any earlier period was "+
+		a.Warn(fmt.Sprintf("Warning: the key's current period could not be read (%s), so any earlier period was "+
 			"replaced. To choose one, use --period.", kms.CodeOf(err)))
 	case status.RotationPeriodInDays != 0:
 		days := status.RotationPeriodInDays
@@ -111,7 +111,7 @@ func (a commands) enableKeepingPeriod(c *client.Client, ctx context.Context, r *
 		switch code := kms.CodeOf(err); code {
 		case kms.CodeIdempotencyMismatch: // The command is being repeated, and its first run sent no period.
 		case kms.CodeAccessDenied, kms.CodeValidation:
-			a.Remark(fmt.Sprintf("Warning: the period of %s could not be kept (%s), and was replaced.",
+			a.Warn(fmt.Sprintf("Warning: the period of %s could not be kept (%s), and was replaced.",
 				text.Count(days, "day"), code))
 		default:
 			return kept, err

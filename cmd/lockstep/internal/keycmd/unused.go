@@ -109,18 +109,18 @@ func (a commands) listUsage(ctx context.Context, unused time.Duration) error {
 	if err := a.Print(l, l.table); err != nil {
 		return err
 	}
-	if len(l.Uncertain) > 0 {
+	if len(l.Uncertain) > 0 && !a.WantsJSON() {
 		a.Say("These keys are not listed as unused, because they may still be in use:")
-	}
-	for _, id := range slices.Sorted(maps.Keys(l.Uncertain)) {
-		fmt.Fprintf(a.Err, "  %s  %s\n", cli.Cell(id), l.Uncertain[id])
+		for _, id := range slices.Sorted(maps.Keys(l.Uncertain)) {
+			fmt.Fprintf(a.Err, "  %s  %s\n", cli.Cell(id), l.Uncertain[id])
+		}
 	}
 	if l.SilentNodes > 0 {
 		a.Say(fmt.Sprintf("Warning: usage is missing from %d of the nodes (unreachable, sealed or older than "+
 			"release 5). Check 'lockstep status' and try again.", l.SilentNodes))
 	}
 	if len(l.Keys) > 0 {
-		a.Say("Usage records can be incomplete after a node crashes. Stored data may still need an unused key, " +
+		a.Remark("Usage records can be incomplete after a node crashes. Stored data may still need an unused key, " +
 			"so disable the key for a trial period before you delete it.")
 	}
 	return nil

@@ -64,7 +64,7 @@ func (g *Collector) Unseal(ctx context.Context, addr string, shares []kms.Sensit
 	for began := time.Now(); len(sealed) > 0 && time.Since(began) < relayWait && transport.Pause(ctx, pollInterval); {
 		sealed, unsealed = g.surveyMembers(ctx, c, own.Epoch)
 	}
-	if len(unsealed) > 0 {
+	if len(unsealed) > 0 && !g.WantsJSON() {
 		g.Say("Unsealed: " + strings.Join(unsealed, ", ") + ".")
 	}
 	if len(sealed) > 0 {

@@ -107,7 +107,7 @@ func (i *issuer) checkGiven(serverPEM string) error {
 			i.certFile)
 	}
 	if i.given.IsCA {
-		i.Remark("Warning: this is a CA certificate. The client must present this exact certificate, not one that " +
+		i.Warn("Warning: this is a CA certificate. The client must present this exact certificate, not one that " +
 			"the CA has issued.")
 	}
 	return err

@@ -75,7 +75,7 @@ func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.R
 		return entry, err
 	}
 	if !a.MayReadForAdvice() {
-		a.Remark("Caution: a client that still uses a revoked certificate is locked out. To see which certificates " +
+		a.Warn("Caution: a client that still uses a revoked certificate is locked out. To see which certificates " +
 			"are in use, run 'lockstep kmip client list --usage'.")
 		return entry, nil
 	}
@@ -92,7 +92,7 @@ func (a commands) revokeAndCheck(c *client.Client, ctx context.Context, r *kms.R
 	case all.SilentNodes > 0:
 		doubt = " (" + text.Count(all.SilentNodes, "node") + " did not respond)"
 	}
-	a.Remark(fmt.Sprintf("Warning: no record was found that the kept certificate has been used%s. If client %s still "+
+	a.Warn(fmt.Sprintf("Warning: no record was found that the kept certificate has been used%s. If client %s still "+
 		"uses a revoked certificate, the client is locked out. Install the kept certificate, or register the old one "+
 		"again: 'lockstep kmip client renew %[2]s --cert FILE --out DIR'.", doubt, entry.Name))
 	return entry, nil
@@ -116,7 +116,7 @@ func (a commands) listClients() *cobra.Command {
 				}
 			}
 			if all.SilentNodes > 0 {
-				a.Remark(text.Count(all.SilentNodes, "node") + " did not respond, so certificates may have been " +
+				a.Warn(text.Count(all.SilentNodes, "node") + " did not respond, so certificates may have been " +
 					"used or refused more recently than reported.")
 			}
 		})

@@ -90,11 +90,11 @@ func issuing[R any](i *issuer, register cli.Method[R, kms.KMIPClientEntry]) cli.
 			err = fmt.Errorf("%w; the certificate may have been registered anyway, so the files in %s are kept. They "+
 				"are valid if 'lockstep kmip client list' shows the certificate %x", err, i.dir, i.fingerprint[:6])
 		case i.address == "":
-			i.Remark("this node does not serve KMIP yet: set kmip_listen, usually to :5696")
+			i.Warn("this node does not serve KMIP yet: set kmip_listen, usually to :5696")
 		}
 		i.replaceBundle()
 		if err == nil && entry.Suspended {
-			i.Remark(fmt.Sprintf("Warning: %s is suspended, so no certificate works until you run "+
+			i.Warn(fmt.Sprintf("Warning: %s is suspended, so no certificate works until you run "+
 				"'lockstep access resume user/%[1]s'.", entry.Name))
 		}
 		return entry, err
@@ -207,7 +207,7 @@ func (i *issuer) replaceBundle() {
 	}
 	if err != nil {
 		_ = os.Remove(next) // It may not exist.
-		i.Remark("Warning: the CA file for TrueNAS was not written: " + cli.OneLine(err))
+		i.Warn("Warning: the CA file for TrueNAS was not written: " + cli.OneLine(err))
 		return
 	}
 	i.labels = append(i.labels, "CA FOR TRUENAS", path)

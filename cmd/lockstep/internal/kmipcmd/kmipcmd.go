@@ -69,7 +69,7 @@ func (a commands) checkEmptyScope(ctx context.Context, c *client.Client, scope s
 	all, err := c.ListKMIPClients(ctx)
 	switch {
 	case kms.CodeOf(err) == kms.CodeAccessDenied:
-		a.Remark("the scope " + scope + " has no objects, or its name is mistyped")
+		a.Warn("the scope " + scope + " has no objects, or its name is mistyped")
 		return nil
 	case err != nil || slices.ContainsFunc(all.Clients, func(e kms.KMIPClientEntry) bool { return e.Scope == scope }):
 		return err
@@ -130,9 +130,9 @@ func (a commands) generateAndCheck(c *client.Client, ctx context.Context, r *kms
 		return nil, err
 	}
 	if all, err := c.ListKMIPClients(ctx); err != nil {
-		a.Remark("Could not check that the scope has a client: " + cli.OneLine(err))
+		a.Warn("Could not check that the scope has a client: " + cli.OneLine(err))
 	} else if !slices.ContainsFunc(all.Clients, func(e kms.KMIPClientEntry) bool { return e.Scope == r.Scope }) {
-		a.Remark("Warning: no client has the scope " + r.Scope + ". 'lockstep kmip client list' shows the scopes.")
+		a.Warn("Warning: no client has the scope " + r.Scope + ". 'lockstep kmip client list' shows the scopes.")
 	}
 	return entry, nil
 }

@@ -134,7 +134,7 @@ func (e *awsReEncryption) reEncryptLines(ctx context.Context, name string) error
 				fatal = row.err
 			}
 			if done++; done%1000 == 0 && fatal == nil {
-				fmt.Fprintf(e.app.Err, "%d of %d lines, %d failed\n", done, len(rows), failed)
+				fmt.Fprintf(e.app.Progress(), "%d of %d lines, %d failed\n", done, len(rows), failed)
 			}
 		}
 	}

@@ -166,7 +166,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	if _, err := os.Lstat(o.draftFile); err == nil {
 		return fmt.Errorf("%s already exists: choose another file for --draft, or omit the flag", o.draftFile)
 	}
-	r := &vaultRun{vaultOptions: o, progress: a.Err}
+	r := &vaultRun{vaultOptions: o, progress: a.Progress()}
 	if r.cluster, err = a.Connect(); err != nil {
 		return err
 	}

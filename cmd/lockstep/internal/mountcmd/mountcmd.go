@@ -68,12 +68,12 @@ func (a commands) printMount(w io.Writer, m *kms.MountAnswer) {
 		cli.Pairs(w, "MAX VERSIONS", m.MaxVersions, "DROP OLDEST", m.DropOldest, "CAS REQUIRED", m.CASRequired)
 	}
 	if m.KVVersion == 1 && m.MaxVersions == 0 && !m.DropOldest {
-		a.Remark("Warning: a secret's 251st write is refused, and clients of KV version 1 cannot destroy old " +
+		a.Warn("Warning: a secret's 251st write is refused, and clients of KV version 1 cannot destroy old " +
 			"versions. To let writes destroy all but the last 10 values, run 'lockstep mount tune " +
 			text.ShellWord(m.Path) + " --max-versions 10 --drop-oldest'.")
 	}
 	for _, warning := range m.Warnings {
-		a.Remark("Warning: " + warning)
+		a.Warn("Warning: " + warning)
 	}
 	if m.VersionsAtRisk > 0 {
 		fmt.Fprintf(w, "\nVersions at risk: %d. Each is destroyed by the next write to its secret.\n", m.VersionsAtRisk)

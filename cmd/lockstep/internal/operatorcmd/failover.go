@@ -79,7 +79,7 @@ func (f *failoverCommand) run(ctx context.Context, shares []string) error {
 		return err
 	}
 	if f.CanAsk() {
-		fmt.Fprintln(f.Err, "Checking whether any node has a leader...")
+		fmt.Fprintln(f.Progress(), "Checking whether any node has a leader...")
 	}
 	plan, err := c.FailoverSite(ctx, q)
 	if err != nil {

@@ -90,7 +90,7 @@ func (a commands) openItemClose(verb, short string, method closeMethod, help str
 				err = fmt.Errorf("could not %s %s", verb, text.Count(len(done.Failed), "item"))
 			}
 			if err == nil && verb == "dismiss" && len(done.Closed) > 0 && a.remarkUnmerged(cmd.Context(), c) != nil {
-				a.Remark("Could not check whether any node still has unmerged data: see 'lockstep doctor'.")
+				a.Warn("Could not check whether any node still has unmerged data: see 'lockstep doctor'.")
 			}
 			return errors.Join(err, a.PrintChanged(done, meta, func(w io.Writer) {
 				for _, item := range done.Closed {
@@ -127,14 +127,14 @@ func (a commands) remarkUnmerged(ctx context.Context, c *client.Client) error {
 			continue
 		}
 		rejoin := sitename.Rejoin(s.Name) + " --unseal"
-		a.Remark("No open item is left, but the old data of " + strings.Join(s.Unmerged, ", ") + " is not " +
+		a.Warn("No open item is left, but the old data of " + strings.Join(s.Unmerged, ", ") + " is not " +
 			"completely merged. Giving it up loses every key, secret version and revocation that exists only there, " +
 			"including those that you dismissed. The saved states are then deleted after 30 days.")
 		if len(s.LeftBehind) > 0 {
-			a.Remark("The data of " + strings.Join(s.LeftBehind, ", ") + " may never have been read. Unless the " +
+			a.Warn("The data of " + strings.Join(s.LeftBehind, ", ") + " may never have been read. Unless the " +
 				"disks are lost, first start those nodes and run '" + rejoin + "'.")
 		}
-		a.Remark("To list the unmerged data, and give it up after a confirmation, run '" + rejoin + " --give-up " +
+		a.Warn("To list the unmerged data, and give it up after a confirmation, run '" + rejoin + " --give-up " +
 			strings.Join(s.Unmerged, ",") + "'.")
 	}
 	return nil

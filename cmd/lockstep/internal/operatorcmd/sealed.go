@@ -99,13 +99,13 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 // remarkUnreached names the nodes that could not take shares.
 func (a commands) remarkUnreached(s sealSurvey) {
 	for _, addr := range s.silent {
-		a.Remark(text.ShellWord(addr) + " is not responding, so it may be sealed.")
+		a.Warn(text.ShellWord(addr) + " is not responding, so it may be sealed.")
 	}
 	for _, name := range s.cutOff {
-		a.Remark(name + " cannot be reached by the other nodes, so it may be sealed. Run 'lockstep doctor'.")
+		a.Warn(name + " cannot be reached by the other nodes, so it may be sealed. Run 'lockstep doctor'.")
 	}
 	for _, addr := range s.empty {
-		a.Remark(text.ShellWord(addr) + " has not joined the cluster yet. Unseal it after it has joined.")
+		a.Warn(text.ShellWord(addr) + " has not joined the cluster yet. Unseal it after it has joined.")
 	}
 }
 

@@ -27,7 +27,7 @@ func (a commands) writeCommand(cmd *cobra.Command, r *kms.PutSecretRequest, fill
 		answer, err := write(c, ctx, r, o...)
 		if answer != nil {
 			for _, warning := range answer.Warnings {
-				a.Remark("Warning: " + warning)
+				a.Warn("Warning: " + warning)
 			}
 		}
 		return answer, err
@@ -63,17 +63,17 @@ func (a commands) compareWithPrevious(ctx context.Context, c *client.Client, r *
 	unknown := "Note: this version has only the given fields. The previous one %s, so the command " +
 		"cannot tell which fields, if any, were dropped."
 	if slices.Contains(put.Destroyed, previous) {
-		a.Remark(fmt.Sprintf(unknown, "is destroyed"))
+		a.Warn(fmt.Sprintf(unknown, "is destroyed"))
 		return
 	}
 	old, err := c.GetSecret(ctx, &kms.GetSecretRequest{Name: r.Name, Version: previous})
 	if err != nil {
-		a.Remark(fmt.Sprintf(unknown, "could not be read"))
+		a.Warn(fmt.Sprintf(unknown, "could not be read"))
 		return
 	}
 	defer clear(old.Value)
 	if dropped := envfile.Dropped(old.Value, r.Value); len(dropped) > 0 {
-		a.Remark(fmt.Sprintf("Warning: this write dropped the fields %s. To keep them, run 'lockstep secret rollback "+
+		a.Warn(fmt.Sprintf("Warning: this write dropped the fields %s. To keep them, run 'lockstep secret rollback "+
 			"%s --version %d' and repeat the change with 'secret patch'.", envfile.List(dropped), r.Name, previous))
 	}
 	if checkRun {

@@ -53,7 +53,7 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 			return nil, fmt.Errorf("argument %d after NAME is not UTF-8: set the terminal or the script to UTF-8", i+1)
 		}
 		if looksLikeValue(name, value) { // Earlier releases accept it.
-			a.Remark(fmt.Sprintf("Warning: argument %d after NAME looks like a value without FIELD=. The text before "+
+			a.Warn(fmt.Sprintf("Warning: argument %d after NAME looks like a value without FIELD=. The text before "+
 				"its first = became a field name, which messages may show. To correct that, run 'lockstep secret "+
 				"patch NAME FIELD=VALUE --remove TEXT'.", i+1))
 		}
@@ -74,7 +74,7 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 			return nil, fmt.Errorf("the field %q: %w", name, err)
 		}
 		if envfile.HasStrayNewline(value) {
-			a.Remark(fmt.Sprintf("Warning: the field %q ends with a newline, which was stored as part of the value. "+
+			a.Warn(fmt.Sprintf("Warning: the field %q ends with a newline, which was stored as part of the value. "+
 				"If that is not intended, write it again without one, for example with printf instead of echo.", name))
 		}
 		fields[name] = value
@@ -172,11 +172,11 @@ func (a commands) valueOfEnvFile(e *envFlags, args []string) (kms.Sensitive, err
 		if e.expand {
 			remedy = "--expand does not read the environment, so define each name in an earlier line."
 		}
-		a.Remark("Warning: references to variables were stored as text in the fields " +
+		a.Warn("Warning: references to variables were stored as text in the fields " +
 			envfile.List(found.Unexpanded) + ". " + remedy + " If the text is intended, put it in single quotes.")
 	}
 	if len(found.UnlikeCompose) > 0 {
-		a.Remark("Warning: " + envfile.ComposeWarning(envfile.List(found.UnlikeCompose)))
+		a.Warn("Warning: " + envfile.ComposeWarning(envfile.List(found.UnlikeCompose)))
 	}
 	value := envfile.Encode(found.Fields)
 	a.warnOfRun(nil, value)
@@ -185,7 +185,7 @@ func (a commands) valueOfEnvFile(e *envFlags, args []string) (kms.Sensitive, err
 
 func (a commands) warnOfRun(old, next []byte) {
 	if warning := envfile.RunWarning(old, next); warning != "" {
-		a.Remark("Warning: " + warning)
+		a.Warn("Warning: " + warning)
 	}
 }
 
