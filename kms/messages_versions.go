@@ -12,8 +12,8 @@ type (
 		Before *int `json:"before,omitempty"`
 	}
 
-	// VersionUsage says who last decrypted with each earlier version of a key. An unused version may still protect
-	// stored data. Reading a secret does not count.
+	// VersionUsage says who last used each earlier version of a key. An unused version may still protect stored
+	// data. Reading a secret does not count.
 	VersionUsage struct {
 		// KnownSince is the time from which all nodes that responded know the uses. A node forgets them when it is
 		// sealed or stops.
@@ -21,6 +21,8 @@ type (
 		// SilentNodes names the nodes that did not report their uses.
 		SilentNodes []string     `json:"silent_nodes"`
 		Versions    []VersionUse `json:"versions"` // oldest first
+		// Warnings names any nodes that are out of contact, and may still encrypt with an earlier version.
+		Warnings []string `json:"warnings,omitempty"`
 	}
 
 	// VersionUse has the last known uses of one earlier version of a key.
@@ -30,6 +32,10 @@ type (
 		Retired       bool      `json:"retired"`                   // whether the version no longer decrypts
 		LastDecrypt   *UseEntry `json:"last_decrypt,omitempty"`    // the last decryption that returned a plaintext
 		LastReEncrypt *UseEntry `json:"last_re_encrypt,omitempty"` // the last re-encryption from this version
+		// LastRequested is the last call of the Vault API that chose this version, to encrypt or to compute an HMAC.
+		LastRequested *UseEntry `json:"last_requested,omitempty"`
+		// LastRefused is the last call that was refused because this version was retired.
+		LastRefused *UseEntry `json:"last_refused,omitempty"`
 	}
 )
 

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -196,6 +197,12 @@ func (n *node) askSealed(ctx context.Context, member string) (bool, error) {
 
 // LeftBehindUntil implements gate.Cluster.
 func (n *node) LeftBehindUntil(v *fsm.View) int64 { return membership.LeftBehindUntil(v) }
+
+// Absent implements gate.Cluster.
+func (n *node) Absent(ctx context.Context, v *catalog.View) (members, former map[string]int64, err error) {
+	members, err = n.cluster.AbsentMembers(ctx)
+	return members, membership.FormerUntil(v.State(), v.LongestRevocationBound), kmserr.From(err)
+}
 
 // Ask implements gate.Cluster. Members that the leader does not reach count as silent without being asked.
 func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {

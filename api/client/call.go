@@ -464,6 +464,7 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 	}
 	defer r.Body.Close()
 	o.meta.Index, o.meta.RequestID = r.Header.Get(wire.HeaderIndex), r.Header.Get(wire.HeaderRequestID)
+	o.meta.Warning = r.Header.Get(wire.HeaderWarning)
 	o.meta.Unconfirmed = nil
 	if names := r.Header.Get(wire.HeaderUnconfirmed); names != "" {
 		o.meta.Unconfirmed = strings.Split(names, ",")

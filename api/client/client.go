@@ -299,6 +299,8 @@ type Meta struct {
 	SkippedVersions []int
 	// Unconfirmed lists the members that may still serve without a revocation that was made without WaitAll.
 	Unconfirmed []string
+	// Warning says that the request succeeded, but may not have done what was meant.
+	Warning string
 }
 
 // options holds the options of one call.

@@ -195,8 +195,10 @@ func (g *generator) operation(rt wire.Route) object {
 	if rt.Text {
 		headers = responseHeaders()
 	} else if rt.Request == reflect.TypeFor[kms.SecretVersionsRequest]() {
-		headers = responseHeaders(wire.HeaderIndex, headerWarning)
+		headers = responseHeaders(wire.HeaderIndex, wire.HeaderWarning)
 		g.addMember(rt.Answer, "skipped_versions", reflect.TypeFor[[]int]())
+	} else if rt.Request == reflect.TypeFor[kms.RetireKeyVersionsRequest]() {
+		headers = responseHeaders(wire.HeaderIndex, wire.HeaderWarning)
 	}
 	if rt.Operation != nil && waitsByDefault(rt.Operation) {
 		maps.Copy(headers, responseHeaders(wire.HeaderUnconfirmed))
@@ -250,7 +252,7 @@ var headerHelp = map[string]string{
 	wire.HeaderIndex:     "The version of the state that served the request, as EPOCH.INDEX.",
 	wire.HeaderUnconfirmed: "The nodes that did not confirm the change during the default wait and may still serve " +
 		"requests without it, separated by commas.",
-	headerWarning:      "A warning that the request succeeded, but may not have done what was meant.",
+	wire.HeaderWarning: "A warning that the request succeeded, but may not have done what was meant.",
 	"Retry-After":      "With status 429 or 503, the number of seconds to wait before a retry.",
 	"WWW-Authenticate": "With status 401, the authentication scheme to use.",
 	"Allow":            "With status 405, the methods that the path accepts.",

@@ -24,9 +24,6 @@ import (
 // longestWait is the timeout of wait=all if the caller gives none. It outlasts every lease.
 const longestWait = kms.MaxSiteBound + 24*time.Hour
 
-// headerWarning is the response header for gate.Result.Warning.
-const headerWarning = "Lockstep-Warning"
-
 // Service is the interface that the door calls. *service.Service implements it.
 type Service = door.Service
 
@@ -153,7 +150,7 @@ func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, resul
 		}
 		status := b.route.Status
 		if result.Warning != "" {
-			w.Header().Set(headerWarning, result.Warning)
+			w.Header().Set(wire.HeaderWarning, result.Warning)
 		}
 		if result.Awaiting != nil {
 			status = http.StatusAccepted

@@ -200,6 +200,9 @@ func configureKey(r *request) (*response, error) {
 	}
 	a := r.changedKeyResponse()
 	a.warnings = append(a.warnings, warnings...)
+	if r.warning != "" {
+		a.warnings = append(a.warnings, r.warning)
+	}
 	return a, nil
 }
 

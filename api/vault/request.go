@@ -30,6 +30,8 @@ type request struct {
 	responses []any // responses from the gate, which must be wiped
 	skipped   []int // the versions that the last call to the gate skipped
 
+	warning string // the last warning of a call to the gate
+
 	mount, mountType string // as in target
 	noMount          bool   // set once the gate has found that the account lacks the mount
 
@@ -128,6 +130,7 @@ func (r *request) do(op *kms.Operation, message any, options ...func(*gate.Call)
 	}
 	r.responses = append(r.responses, result.Answer)
 	r.skipped = result.SkippedVersions
+	r.warning = cmp.Or(result.Warning, r.warning)
 	return result.Answer, nil
 }
 

@@ -21,6 +21,8 @@ const (
 	// HeaderUnconfirmed is a response header. It lists the nodes that did not confirm a change during the default wait
 	// and may still serve without it, separated by commas.
 	HeaderUnconfirmed = "Lockstep-Unconfirmed"
+	// HeaderWarning is a response header. It says that a request succeeded, but may not have done what was meant.
+	HeaderWarning = "Lockstep-Warning"
 )
 
 // ReasonCompareEpochs is the reason of a refusal for HeaderIfNewest. The client compares the epochs in its nodes'

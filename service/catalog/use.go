@@ -31,7 +31,7 @@ type useTracker struct {
 	callers    map[string]*kms.KeyUse // guarded by mu: the last use by principal, at most maxTrackedCallers
 	dirty      bool                   // guarded by mu: the key was used since DrainUse last returned it
 
-	decryptions []Decryption // guarded by mu; never stored
+	materials []MaterialUse // guarded by mu; never stored
 }
 
 // useSeed stops callers from choosing names that collide in useTracker.recent. It is never modified.

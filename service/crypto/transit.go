@@ -231,15 +231,22 @@ func errNoVersion(r *gate.Request, k *catalog.Key, version int) error {
 // chosenVersion returns the version of k with which a request encrypts or signs, and its material. Version 0 selects
 // the key's current version. A version above the current one is rejected, even if its material has already been
 // imported for the next rotation.
-func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, *material.Key, error) {
+func chosenVersion(r *gate.Request, k *catalog.Key, requested int) (uint32, *material.Key, error) {
 	if err := keys.CheckArrived(r, k); err != nil {
 		return 0, nil, err
 	}
 	latest := int(k.Current().Version)
-	version = cmp.Or(version, latest)
-	if _, ok := k.MaterialVersion(uint32(version)); !ok || version > latest {
+	version := cmp.Or(requested, latest)
+	entry, ok := k.MaterialVersion(uint32(version))
+	switch {
+	case !ok || version > latest:
 		return 0, nil, errNoVersion(r, k, version)
+	case version < k.MinDecryption:
+		r.NoteMaterial(k, entry, gate.Refused)
+	case requested != 0 && version >= k.MinEncryption:
+		r.NoteMaterial(k, entry, gate.Requested)
 	}
+
 	if version < k.MinEncryption {
 		return 0, nil, kms.Errorf(kms.CodeValidation, "Version %d is below the key's min_encryption_version, %d.",
 			version, k.MinEncryption)

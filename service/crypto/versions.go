@@ -52,7 +52,7 @@ func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*
 	[]byte, kms.Material, error) {
 	if int(version) < k.MinDecryption {
 		if m, has := k.DecryptingMaterial(version); has {
-			return nil, m, errRetired(r, k, version)
+			return nil, m, refuseRetired(r, k, m)
 		}
 	}
 
@@ -63,7 +63,7 @@ func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*
 	case err != nil:
 	case int(m.Version) < k.MinDecryption: // A restore has given the material another number than the ciphertext's.
 		secret.Wipe(plaintext)
-		return nil, m, errRetired(r, k, m.Version)
+		return nil, m, refuseRetired(r, k, m)
 	case r.Op == kms.OpReEncrypt:
 		r.NoteMaterial(k, m, gate.Source)
 	default: // A retirement also ends the verification of the Vault API's HMACs, so that counts too.
@@ -73,8 +73,9 @@ func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*
 	return plaintext, m, err
 }
 
-// errRetired returns the error for a version that k has, but that is below its minimum.
-func errRetired(r *gate.Request, k *catalog.Key, version uint32) error {
+// refuseRetired records that a call needed material of k that is below its minimum, and returns the error.
+func refuseRetired(r *gate.Request, k *catalog.Key, m kms.Material) error {
+	r.NoteMaterial(k, m, gate.Refused)
 	if r.Call.Door == auth.VaultDoor {
 		return errVersionTooOld(k)
 	}
@@ -82,7 +83,7 @@ func errRetired(r *gate.Request, k *catalog.Key, version uint32) error {
 	return kms.Errorf(kms.CodeKeyDisabled, "The ciphertext uses version %d of the key, which is retired "+
 		"(min_decryption_version is %d). If you trust the ciphertext, have an administrator run 'lockstep key "+
 		"rotation retire %s --before %[1]d --region %[4]s'. Then re-encrypt it, and retire the version again.",
-		version, k.MinDecryption, k.ID, k.Scope.Region).WithCause(ErrTooOld)
+		m.Version, k.MinDecryption, k.ID, k.Scope.Region).WithCause(ErrTooOld)
 }
 
 // errVersionTooOld has the words by which Vault's clients know the error.

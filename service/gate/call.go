@@ -98,7 +98,7 @@ type Result struct {
 	Unconfirmed []string
 	// SkippedVersions lists the versions that a change named but that do not exist.
 	SkippedVersions []int
-	// Warning tells a REST caller that the request may not have done what was meant.
+	// Warning tells a caller that the request may not have done what was meant.
 	Warning string
 }
 

@@ -102,6 +102,9 @@ type Cluster interface {
 	Ancestor() *ceremony.AncestorState
 	// LeftBehindUntil returns the time in ms until which nodes that a failover or recovery left behind may have served.
 	LeftBehindUntil(v *fsm.View) int64
+	// Absent returns, by name, the time in ms until which nodes may serve without contact: the members that are out of
+	// contact, and all former members. The time is math.MaxInt64 if there is no limit.
+	Absent(ctx context.Context, v *catalog.View) (members, former map[string]int64, err error)
 	// Ask sends a question to the other members, which handle it with Gate.Answer. It returns the responses that
 	// arrived within a second, and the number of members that did not respond.
 	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)

@@ -122,6 +122,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	if err == nil {
 		r.noteUse()
 	}
+	r.noteMaterialUses(err == nil)
 	if r.Call.Auth.KMIP {
 		r.noteCertificate(err)
 	}

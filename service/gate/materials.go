@@ -20,6 +20,10 @@ const (
 	Decrypting               // The caller gets the plaintext.
 	Source                   // It decrypted for a re-encryption.
 	Destination              // It encrypted for a re-encryption.
+
+	// The audit record does not name the material for these roles.
+	Requested // The caller chose its version to encrypt or compute an HMAC.
+	Refused   // Its version is retired.
 )
 
 // materialFields has CloudTrail's field for each role.
@@ -34,7 +38,7 @@ type usedMaterial struct {
 }
 
 // NoteMaterial records that the call has used a material of k. If the call succeeds, its audit record names the
-// material, and a decryption becomes the material's last. As at AWS, only symmetric encryption keys count.
+// material. See also noteMaterialUses. As at AWS, only symmetric encryption keys count.
 func (r *Request) NoteMaterial(k *catalog.Key, m kms.Material, role MaterialRole) {
 	isSame := func(u usedMaterial) bool { return u.role == role && u.id == m.ID && u.key.ARN == k.ARN }
 	if k.Spec == kms.SymmetricDefault && !slices.ContainsFunc(r.materials, isSame) {
@@ -82,18 +86,19 @@ func (p *Part) covers(u usedMaterial) bool {
 	return p.Key != nil && p.Key.ARN == u.key.ARN
 }
 
-// noteDecryptions makes the call the last decryption with each material that it has read.
-func (r *Request) noteDecryptions(at int64) {
+// noteMaterialUses makes the call the last use of each material that it needed, and that a retirement takes away.
+func (r *Request) noteMaterialUses(succeeded bool) {
 	for _, u := range r.materials {
-		if u.role != Decrypting && u.role != Source {
+		if u.role == Encrypting || u.role == Destination || (!succeeded && u.role != Refused) {
 			continue
 		}
 
-		d := catalog.Decryption{Material: u.id, ReEncrypt: u.role == Source, At: at, Principal: r.Principal.ARN,
-			RequestID: r.Call.RequestID, EventID: r.eventID}
+		use := catalog.MaterialUse{At: r.started.UnixMilli(), Operation: r.Op.Name, Principal: r.Principal.ARN,
+			RequestID: r.Call.RequestID, EventID: r.eventID, UseKind: catalog.UseKind{Material: u.id,
+				ReEncrypt: u.role == Source, Requested: u.role == Requested, Refused: u.role == Refused}}
 		if i := slices.IndexFunc(r.parts, func(p Part) bool { return p.covers(u) }); i >= 0 {
-			d.EventID = r.parts[i].eventID
+			use.EventID = r.parts[i].eventID
 		}
-		u.key.NoteDecryption(d)
+		u.key.NoteMaterialUse(use)
 	}
 }

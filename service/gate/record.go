@@ -343,7 +343,6 @@ func (r *Request) noteUse() {
 			p.SourceKey.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, p.eventID)
 		}
 	}
-	r.noteDecryptions(at)
 }
 
 // observe tells the observer how the call ended.

@@ -1,6 +1,13 @@
 package keys
 
 import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -12,7 +19,7 @@ func bindRetirement(t *gate.Table) {
 		t.Handlers[op].AddAlternate(gate.Write(checkRetire, retireVersions, replayKey,
 			gate.Conditions(unusedDaysCondition)))
 	}
-	t.QuestionHandlers[questionDecryptions] = gate.NewQuestionHandler(answerDecryptions)
+	t.QuestionHandlers[questionVersionUses] = gate.NewQuestionHandler(answerVersionUses)
 }
 
 func checkRetire(r *gate.Request, q *kms.RetireKeyVersionsRequest) error {
@@ -87,4 +94,43 @@ func checkStillServes(k *catalog.Key, before int, isDefault bool) error {
 			"only that version of this key. Replace the key, or set min_decryption_version in the Vault API.", pinned)
 	}
 	return nil
+}
+
+// warnOfAbsent warns if a retirement of k's versions may not reach every node. A refusal would delay the response to a
+// leak.
+func warnOfAbsent(r *gate.Request, k *catalog.Key) error {
+	members, former, err := r.Cluster.Absent(r.Ctx, r.View)
+	r.Warn(describeAbsent(r, k, members, former))
+	return err
+}
+
+// describeAbsent says which nodes may still encrypt with k's earlier versions, or returns "". It takes the results of
+// gate.Cluster.Absent.
+func describeAbsent(r *gate.Request, k *catalog.Key, members, former map[string]int64) string {
+	names := map[string]bool{}
+	var last int64
+	for _, nodes := range []map[string]int64{members, former} {
+		for name, until := range nodes {
+			if until > r.LogNow() {
+				names[name] = true
+				last = max(last, until)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+
+	until := "they learn of the failover or recovery"
+	if last != math.MaxInt64 {
+		until = kms.Time(last+time.Second.Milliseconds()).Format(time.RFC3339) + " at the latest"
+	}
+	undo := fmt.Sprintf("'lockstep key rotation retire %s --before VERSION --region %s'", k.ID, k.Scope.Region)
+	if k.Spec != kms.SymmetricDefault {
+		undo = "min_decryption_version"
+	}
+	return fmt.Sprintf("These nodes are out of contact: %s. If they missed a rotation, they encrypt with an earlier "+
+		"version until %s. That data is unreadable while the version is retired. To get it back, wait until they "+
+		"have reconnected or stopped, accept the version again with %s, re-encrypt the data, and repeat the "+
+		"retirement.", strings.Join(slices.Sorted(maps.Keys(names)), ", "), until, undo)
 }

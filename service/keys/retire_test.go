@@ -249,30 +249,6 @@ func TestLastUsageAsksItsQuestionsAtOnce(t *testing.T) {
 	}
 }
 
-func TestVersionUsageIsUnknownUntilAMemberLeft(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
-	key, _ := rotatedTwice(t, alice)
-	b, err := w.Service.Background(t.Context())
-	servicetest.Want(t, "a request", err, "")
-	defer b.Release()
-
-	w.Advance(time.Hour)
-	left := w.Now()
-	_, err = b.Commit(t.Context(), func() (*gate.Change, error) {
-		c := &gate.Change{Event: "audit.anchored"}
-		return c, c.Put(b, b.View.IDs().AuditAnchor("removed"),
-			&kms.AuditAnchor{Schema: 1, Node: "removed", Seed: make([]byte, 32), Signed: left})
-	})
-	servicetest.Want(t, "the anchor of a former member", err, "")
-
-	// Only the cluster's clock is driven, so without the anchor the uses would count from just before this time.
-	w.Advance(time.Second)
-	since := servicetest.LastUsage(t, w.Node, w.Alice, key).VersionUsage.KnownSince
-	if now := kms.Time(w.Now()); since.Before(now) {
-		t.Errorf("got uses known since %s, want %s, because the member may have served until then", since, now)
-	}
-}
-
 func TestRetiringFollowsImportedMaterialToItsNumberAfterARestore(t *testing.T) {
 	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
 	key := alice.NewKey(t, servicetest.ExternalKey).KeyID

@@ -174,6 +174,11 @@ func finishMinVersions(r *gate.Request, c *gate.Change, k *catalog.Key, changed 
 		transit.OwnMinimums = true
 		changed.Transit = &transit
 	}
+	if changed.MinDecryption >= max(k.MinDecryption, 2) {
+		if err := warnOfAbsent(r, k); err != nil {
+			return nil, err
+		}
+	}
 	return finishKeyChange(r, c, changed)
 }
 

@@ -130,19 +130,19 @@ func getKeyLastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 
 	// Both questions go out at once, so that a hung member delays the call only once.
 	earlier := earlierMaterials(r, k)
-	var decryptions memberDecryptions
-	var decryptionsErr error
+	var uses memberUses
+	var usesErr error
 	var asking sync.WaitGroup
 	if len(earlier) > 0 {
-		asking.Go(func() { decryptions, decryptionsErr = askDecryptions(r, k) })
+		asking.Go(func() { uses, usesErr = askVersionUses(r, k) })
 	}
 	u, silent, err := clusterUsage(r, k)
 	asking.Wait()
-	if err := cmp.Or(err, decryptionsErr); err != nil {
+	if err := cmp.Or(err, usesErr); err != nil {
 		return nil, err
 	}
 
-	versions, err := versionUsage(r, k, earlier, decryptions)
+	versions, err := versionUsage(r, k, earlier, uses)
 	if err != nil {
 		return nil, err
 	}

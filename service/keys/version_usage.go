@@ -11,31 +11,46 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// questionDecryptions identifies the query, a usageQuestion, for a member's last decryptions with a key.
-const questionDecryptions = 10
+// questionVersionUses identifies the query, a usageQuestion, for a member's last uses of a key's materials.
+const questionVersionUses = 10
 
-// decryptionsAnswer is what one member knows.
-type decryptionsAnswer struct {
+// versionUsesAnswer is what one member knows.
+type versionUsesAnswer struct {
 	Node string `cbor:"0,keyasint"`
 	// Tracked is for how long it has recorded them. Unlike a date, it does not depend on the member's clock.
-	Tracked time.Duration        `cbor:"1,keyasint"`
-	Last    []catalog.Decryption `cbor:"2,keyasint,omitempty"`
+	Tracked     time.Duration         `cbor:"1,keyasint"`
+	Decryptions []catalog.MaterialUse `cbor:"2,keyasint,omitempty"`
+	// Others are kept apart, because release 8 would take them for decryptions. That release leaves out HasOthers too.
+	Others    []catalog.MaterialUse `cbor:"3,keyasint,omitempty"`
+	HasOthers bool                  `cbor:"4,keyasint"`
 }
 
-func answerDecryptions(_ context.Context, s *gate.Gate, v *catalog.View, q *usageQuestion) (any, error) {
+func newVersionUsesAnswer(node string, v *catalog.View, uses []catalog.MaterialUse) versionUsesAnswer {
+	a := versionUsesAnswer{Node: node, Tracked: v.UnsealedFor(), HasOthers: true}
+	for _, use := range uses {
+		if use.Requested || use.Refused {
+			a.Others = append(a.Others, use)
+		} else {
+			a.Decryptions = append(a.Decryptions, use)
+		}
+	}
+	return a
+}
+
+func answerVersionUses(_ context.Context, s *gate.Gate, v *catalog.View, q *usageQuestion) (any, error) {
 	raw, err := kms.KeyIDBytes(q.KeyID)
 	if err != nil {
 		return nil, err
 	}
 
-	answer := decryptionsAnswer{Node: s.NodeName, Tracked: v.UnsealedFor()}
+	var uses []catalog.MaterialUse
 	k, err := v.Key(q.Scope, raw)
 	if err == nil {
-		answer.Last = k.Decryptions()
+		uses = k.MaterialUses()
 	} else if gate.NotFound(err, "") == err { // A key that has not reached this node yet was not used here.
 		return nil, err
 	}
-	return answer, nil
+	return newVersionUsesAnswer(s.NodeName, v, uses), nil
 }
 
 // earlierMaterials returns the versions of k whose last uses are reported, in ascending order.
@@ -52,91 +67,84 @@ func earlierMaterials(r *gate.Request, k *catalog.Key) []kms.Material {
 }
 
 // versionUsage returns the last uses of k's earlier versions, or nil if there are none.
-func versionUsage(r *gate.Request, k *catalog.Key, earlier []kms.Material, d memberDecryptions) (*kms.VersionUsage,
-	error) {
+func versionUsage(r *gate.Request, k *catalog.Key, earlier []kms.Material, d memberUses) (*kms.VersionUsage, error) {
 	if len(earlier) == 0 {
 		return nil, nil
 	}
 
-	departed, err := lastDeparture(r, d.answers, d.silent)
+	absent, former, err := r.Cluster.Absent(r.Ctx, r.View)
 	if err != nil {
 		return nil, err
 	}
 
-	since, last := trackedSince(r, k, max(usesLostUntil(r), departed)), map[decryptionKind]catalog.Decryption{}
+	since := trackedSince(r, k, usesLostUntil(r))
+	for _, until := range former { // They took their uses with them.
+		since = max(since, min(until, r.LogNow()))
+	}
+	last := map[catalog.UseKind]catalog.MaterialUse{}
 	for _, a := range d.answers {
 		since = max(since, r.LogNow()-a.Tracked.Milliseconds())
-		for _, use := range a.Last {
-			if kind := (decryptionKind{use.Material, use.ReEncrypt}); use.At >= last[kind].At {
-				last[kind] = use
+		for _, use := range slices.Concat(a.Decryptions, a.Others) {
+			if use.At >= last[use.UseKind].At {
+				last[use.UseKind] = use
 			}
 		}
 	}
 
 	u := &kms.VersionUsage{KnownSince: kms.Time(since), SilentNodes: d.silent}
+	if warning := describeAbsent(r, k, absent, former); warning != "" {
+		u.Warnings = []string{warning}
+	}
 	for _, m := range earlier {
 		u.Versions = append(u.Versions, kms.VersionUse{KeyVersion: int(m.Version), KeyMaterialID: m.ID,
 			Retired:       int(m.Version) < k.MinDecryption,
-			LastDecrypt:   decryptionEntry(r, kms.OpDecrypt, last[decryptionKind{m.ID, false}]),
-			LastReEncrypt: decryptionEntry(r, kms.OpReEncrypt, last[decryptionKind{m.ID, true}])})
+			LastDecrypt:   materialUseEntry(r, last[catalog.UseKind{Material: m.ID}]),
+			LastReEncrypt: materialUseEntry(r, last[catalog.UseKind{Material: m.ID, ReEncrypt: true}]),
+			LastRequested: materialUseEntry(r, last[catalog.UseKind{Material: m.ID, Requested: true}]),
+			LastRefused:   materialUseEntry(r, last[catalog.UseKind{Material: m.ID, Refused: true}])})
 	}
 	return u, nil
 }
 
-// lastDeparture returns until when a node that is no longer a member may have served. Its audit anchor outlives its
-// membership, and is renewed every minute until then.
-func lastDeparture(r *gate.Request, answers []decryptionsAnswer, silent []string) (until int64, err error) {
-	anchors, err := r.View.AuditAnchors()
-	for _, a := range anchors {
-		clear(a.Seed)
-		hasAnswered := slices.ContainsFunc(answers, func(d decryptionsAnswer) bool { return d.Node == a.Node })
-		if !hasAnswered && !slices.Contains(silent, a.Node) {
-			until = max(until, a.Signed+time.Minute.Milliseconds())
-		}
-	}
-
-	return min(until, r.LogNow()), err
+type memberUses struct {
+	answers []versionUsesAnswer // including this node's
+	silent  []string            // the members that gave none, or an incomplete one
 }
 
-type decryptionKind struct {
-	material  string
-	reEncrypt bool
-}
-
-type memberDecryptions struct {
-	answers []decryptionsAnswer // including this node's
-	silent  []string            // the members that gave none
-}
-
-func askDecryptions(r *gate.Request, k *catalog.Key) (memberDecryptions, error) {
-	all := []decryptionsAnswer{{Node: r.NodeName(), Tracked: r.View.UnsealedFor(), Last: k.Decryptions()}}
+func askVersionUses(r *gate.Request, k *catalog.Key) (memberUses, error) {
+	all := []versionUsesAnswer{newVersionUsesAnswer(r.NodeName(), r.View, k.MaterialUses())}
 	silent := []string{}
-	missing, err := gate.AskMembers(r, questionDecryptions, usageQuestion{Scope: k.Scope, KeyID: k.ID},
-		func(a decryptionsAnswer) bool {
+	missing, err := gate.AskMembers(r, questionVersionUses, usageQuestion{Scope: k.Scope, KeyID: k.ID},
+		func(a versionUsesAnswer) bool {
 			all = append(all, a)
-			return true
+			return a.HasOthers
 		})
 	if err != nil || missing == 0 {
-		return memberDecryptions{all, silent}, err
+		return memberUses{all, silent}, err
 	}
 
 	members, err := r.Cluster.Members(r.Ctx)
 	for _, m := range members {
-		if !slices.ContainsFunc(all, func(a decryptionsAnswer) bool { return a.Node == m.Name }) {
+		if !slices.ContainsFunc(all, func(a versionUsesAnswer) bool { return a.Node == m.Name && a.HasOthers }) {
 			silent = append(silent, m.Name)
 		}
 	}
 	for len(silent) < missing { // It has been removed meanwhile.
 		silent = append(silent, "unknown")
 	}
-	return memberDecryptions{all, silent}, err
+	return memberUses{all, silent}, err
 }
 
-func decryptionEntry(r *gate.Request, op *kms.Operation, d catalog.Decryption) *kms.UseEntry {
-	if d.Material == "" {
+func materialUseEntry(r *gate.Request, use catalog.MaterialUse) *kms.UseEntry {
+	switch {
+	case use.Material == "":
 		return nil
+	case use.ReEncrypt:
+		use.Operation = kms.OpReEncrypt.Name
+	case !use.Requested && !use.Refused: // including the verification of an HMAC
+		use.Operation = kms.OpDecrypt.Name
 	}
 
-	d.At = min(d.At, r.LogNow())
-	return &useEntries(r, []kms.KeyUse{d.Use(op.Name)})[0]
+	use.At = min(use.At, r.LogNow())
+	return &useEntries(r, []kms.KeyUse{use.KeyUse()})[0]
 }

@@ -204,6 +204,12 @@ func (m fakeCluster) MergedUpTo(uint64) uint64 { return m.currentFaults().Merged
 // LeftBehindUntil implements gate.Cluster.
 func (m fakeCluster) LeftBehindUntil(*fsm.View) int64 { return m.currentFaults().LeftBehindUntil }
 
+// Absent implements gate.Cluster.
+func (m fakeCluster) Absent(context.Context, *catalog.View) (members, former map[string]int64, _ error) {
+	faults := m.currentFaults()
+	return faults.AbsentMembers, faults.FormerMembers, nil
+}
+
 // Rejoin implements gate.Cluster, for a site that has nothing to merge.
 func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge, _ gate.Remind,
 	_ gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {

@@ -172,6 +172,8 @@ type Faults struct {
 
 	LeftBehindUntil int64 // the result of gate.Cluster.LeftBehindUntil
 
+	AbsentMembers, FormerMembers map[string]int64 // the results of gate.Cluster.Absent
+
 	BeforePropose func(*fsm.Txn)       // runs before the leader sees a transaction
 	Propose       func(*fsm.Txn) error // An error fails the proposal before it is applied.
 	AfterPropose  func(*fsm.Txn) error // An error fails the proposal after it is applied.

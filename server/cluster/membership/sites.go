@@ -72,8 +72,11 @@ func LeaseLeft(v *fsm.View, at int64, bound time.Duration, now int64) time.Durat
 	if clock.Seen > 0 {
 		now = min(now, clock.Seen+fsm.ClockSlack)
 	}
-	end := clock.End(at, at+(bound+MaxClockDrift(bound)+CommitSlack).Milliseconds())
-	return time.Duration(max(0, end-now)) * time.Millisecond
+	return time.Duration(max(0, leaseEnd(v, at, bound)-now)) * time.Millisecond
+}
+
+func leaseEnd(v *fsm.View, at int64, bound time.Duration) int64 {
+	return v.Clock().End(at, at+(bound+MaxClockDrift(bound)+CommitSlack).Milliseconds())
 }
 
 // MaxClockDrift returns how far one node's clock may fall behind another's during a lease of the given duration.

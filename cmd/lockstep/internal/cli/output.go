@@ -95,6 +95,9 @@ func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) er
 	if err := a.Print(WithAwaited(v, meta), table); err != nil {
 		return err
 	}
+	if meta.Warning != "" {
+		a.Say("Warning: " + meta.Warning)
+	}
 	for _, n := range meta.SkippedVersions {
 		a.Say(fmt.Sprintf("Warning: version %d did not exist and was skipped.", n))
 	}
@@ -321,7 +324,7 @@ func Base64OrBytes(b []byte) ([]byte, error) {
 func (a *App) ParseContext(given []string) (map[string]string, error) {
 	for _, pair := range given {
 		if !utf8.ValidString(pair) { // Refusing it would lock users out of their existing ciphertexts.
-			a.Remark(fmt.Sprintf("Warning: the encryption context %q is not UTF-8. Each invalid byte was replaced "+
+			a.Warn(fmt.Sprintf("Warning: the encryption context %q is not UTF-8. Each invalid byte was replaced "+
 				"with U+FFFD, so contexts that differ only in such bytes are the same. Use UTF-8 for new data.", pair))
 		}
 	}

@@ -60,6 +60,12 @@ func (u versionUses) print(w io.Writer, isShown func(kms.VersionUse) bool) {
 		}
 		cli.Pairs(w, fmt.Sprint("VERSION ", v.KeyVersion), fmt.Sprintf("%s (material %.12s)", state, v.KeyMaterialID),
 			"  DECRYPTED", describeLastUse(v.LastDecrypt), "  RE-ENCRYPTED", describeLastUse(v.LastReEncrypt))
+		if use := v.LastRequested; use != nil {
+			cli.Row(w, "  REQUESTED", describeLastUse(use)+", for "+use.Operation)
+		}
+		if use := v.LastRefused; use != nil {
+			cli.Row(w, "  REFUSED", describeLastUse(use)+", for "+use.Operation)
+		}
 	}
 
 	fmt.Fprintf(w, "\nUses are known since %s. The audit log has earlier ones.\n",
@@ -69,7 +75,10 @@ func (u versionUses) print(w io.Writer, isShown func(kms.VersionUse) bool) {
 	}
 	if silent := u.Usage.SilentNodes; len(silent) > 0 {
 		fmt.Fprintf(w, "Warning: uses are unknown on nodes that did not respond, are sealed or are older than "+
-			"release 8: %s.\n", strings.Join(silent, ", "))
+			"release 9: %s.\n", strings.Join(silent, ", "))
+	}
+	for _, warning := range u.Usage.Warnings {
+		fmt.Fprintf(w, "Warning: %s\n", cli.Cell(warning))
 	}
 }
 
@@ -92,9 +101,16 @@ func (a commands) rotationList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list KEY", Short: "List a key's rotations, and who still uses its earlier versions",
 		Args: cli.Exactly("KEY"),
 		Long: `Lists a key's rotations. It then shows when and by whom each earlier version
-last decrypted, and separately when it was last re-encrypted. That part goes to
-standard error, and needs the permission kms:GetKeyLastUsage. A node forgets
-these uses when it is sealed or stops, and reading a secret does not count.
+was last used, in these rows:
+
+  DECRYPTED      it decrypted, or verified an HMAC
+  RE-ENCRYPTED   data was moved from it
+  REQUESTED      a Vault client chose it with key_version
+  REFUSED        a call failed because the version was retired
+
+That part goes to standard error, and needs the permission kms:GetKeyLastUsage.
+A node forgets these uses when it is sealed or stops, and reading a secret does
+not count.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep key rotation list alias/app\n" +
