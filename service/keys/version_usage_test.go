@@ -111,15 +111,15 @@ func TestOnlyARetirementWarnsOfAbsentNodes(t *testing.T) {
 		before int
 		warns  bool
 	}{{3, true}, {3, true}, {2, false}, {1, false}} {
-		call := servicetest.Call(w.Alice, kms.OpDisableKey, &kms.RetireKeyVersionsRequest{KeyID: key, Before: &row.before})
-		result, err := w.Service.Do(t.Context(), call)
+		request := &kms.RetireKeyVersionsRequest{KeyID: key, Before: &row.before}
+		result, err := w.Service.Do(t.Context(), servicetest.Call(w.Alice, kms.OpDisableKey, request))
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		for _, want := range []string{": far, removed.", kms.Time(end + 1000).Format(time.RFC3339), "retire " + key} {
 			if strings.Contains(result.Warning, want) != row.warns {
-				t.Errorf("before %d: got the warning %q; want %q in it: %t", row.before, result.Warning, want, row.warns)
+				t.Errorf("before %d: got %q; want %q in it: %t", row.before, result.Warning, want, row.warns)
 			}
 		}
 	}
