@@ -60,7 +60,7 @@ var harmless = []string{"find-leader", "mend", "distance", "bandwidth",
 	"cut-site", "lose-site", "return-site", "drill", "switchover", "failover", "rebuild", "merge", "release",
 	"rejoin", "auto-unseal", "backup", "spare-rights", "revoke-spare", "touch-spare", "write-secret",
 	"new-key", "rotate-key", "delete-key", "cancel-deletion", "sink", "collector", "resources", "change-metadata",
-	suspensionsStep, approvalsStep}
+	"retiring-key", "retire-versions", suspensionsStep, approvalsStep}
 
 // reviewDuties ends the duties that no longer hold after a step, as of the time at which the step began.
 func (r *run) reviewDuties(action string, n *node, begin time.Duration) {

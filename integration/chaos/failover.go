@@ -148,7 +148,10 @@ func (r *run) takeOver(n *node, how mistake) error {
 	if r.count("site failed-over"); err == nil && r.now()-begin > takeoverLimit {
 		return fmt.Errorf("changes were possible only after %v", r.now()-begin)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return r.encryptAfterFailover(n)
 }
 
 func (t *takeover) recordFork(wholeSite bool) {

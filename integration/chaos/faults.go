@@ -98,6 +98,7 @@ var actions = map[string]action{
 	"rejoin": rejoin(noMistake), "rejoin-by-hand": onWayBack(rejoinByHand), "auto-unseal": withSites(addAutoUnseal),
 	"spare-rights": withSites(addSpareRights), "revoke-spare": revokeSpare, "touch-spare": touchSpare,
 	"write-secret": writeSecretAt, "resources": withSites(addResources), "change-metadata": changeMetadata,
+	"retiring-key": withSites(addRetiringKey), "retire-versions": retireVersions,
 	"revert-voter": inSimulation(revertSoleVoter),
 }
 

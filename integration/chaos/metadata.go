@@ -64,7 +64,7 @@ func changeMetadata(r *run, n *node, percent int) error {
 	if len(r.sites.resources) == 0 || !canWrite(n) {
 		return errSkip
 	}
-	survives := len(r.leftBehind()) > 0 && !n.leftBehind
+	survives := r.survives(n)
 	r.changeFields(n, percent, func(f *check.Field) *string {
 		switch {
 		case survives && f.New == "":

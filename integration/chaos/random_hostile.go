@@ -15,7 +15,8 @@ func Hostile(seed uint64) Schedule {
 		s.Nodes = a.nodes
 		a.takeover()
 		// The checks behind these steps expect destructions to succeed without approval.
-		omitted := []string{"spare-rights", "revoke-spare", "touch-spare", "resources", "change-metadata"}
+		omitted := []string{"spare-rights", "revoke-spare", "touch-spare", "resources", "change-metadata",
+			"retiring-key", "retire-versions"}
 		a.steps = slices.DeleteFunc(a.steps, func(s Step) bool { return slices.Contains(omitted, s.Action) })
 	case 1:
 		a.addSoon("backup", a.anyNode())

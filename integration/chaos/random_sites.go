@@ -117,8 +117,14 @@ func (a *siteBuilder) diverge(revocations int) {
 		a.addNow("revoke-spare", a.near(), 0)
 	}
 	a.addNow("touch-spare", a.near(), 0)
-	a.addNow("change-metadata", a.near(), 40)
+	a.changeRecords(a.near())
 	a.sometimes(2, func() { a.addNow("write-secret", a.near(), 0) })
+}
+
+// changeRecords changes metadata and retires versions on the node's side.
+func (a *siteBuilder) changeRecords(node int) {
+	a.addNow("change-metadata", node, 40)
+	a.addNow("retire-versions", node, pick(a.Rand, 0, 0, 1, 2))
 }
 
 // trouble adds a short fault. Clocks do not jump, because the checker relies on the time that a failover reports.
@@ -206,6 +212,7 @@ func (a *siteBuilder) takeover() {
 	a.addNow("write-secret", a.near(), 0)
 	a.addNow("spare-rights", 0, 3)
 	a.addNow("resources", a.near(), 0)
+	a.addNow("retiring-key", a.near(), 0)
 	a.sometimes(5, a.trouble)
 	a.addSoon("rotations", a.near(), 5)
 	if a.IntN(2) == 0 {
@@ -244,7 +251,7 @@ func (a *siteBuilder) wayBack() {
 	})
 	a.wait(1000)
 	a.diverge(1)
-	a.addNow("change-metadata", a.far(), 40)
+	a.changeRecords(a.far())
 	if a.IntN(5) < 3 {
 		a.add(a.actionWithMistake("rejoin"), a.near())
 	} else {

@@ -99,6 +99,9 @@ func (w *wayBack) take(pause bool, steps func() error) error {
 					return err
 				}
 			}
+			if err := w.recordRetirement(ctx); err != nil {
+				return err
+			}
 			if err := w.closeItems(ctx, revoked); err != nil {
 				return err
 			}

@@ -125,7 +125,7 @@ func revokeSpare(r *run, n *node, _ int) (err error) {
 	if err != nil {
 		return errSkip
 	}
-	spare.closedHere = len(r.leftBehind()) > 0 && !n.leftBehind
+	spare.closedHere = r.survives(n)
 	r.sites.revoked = append(r.sites.revoked, spare)
 	return nil
 }

@@ -161,6 +161,7 @@ func (r *run) runStep(s Step) error {
 	if n.member.Load() {
 		if strings.HasPrefix(s.Action, "restore") { // It undoes changes on purpose.
 			r.sites.resources = nil
+			r.sites.retiring = nil
 		}
 		begin := r.now()
 		err = r.actions[s.Action](r, n, s.Amount)

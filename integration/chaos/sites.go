@@ -53,8 +53,9 @@ type siteState struct {
 	// briefLeases lists the sites that were given a bound which need not outlast a change of the leader.
 	briefLeases []string
 
-	spares, revoked []*right    // the spare rights that are still granted, and those that are not
-	resources       []*resource // of the current or next failover
+	spares, revoked []*right     // the spare rights that are still granted, and those that are not
+	resources       []*resource  // of the current or next failover
+	retiring        *retiringKey // likewise, or nil
 
 	awayAfter         time.Duration
 	acknowledgesAtTwo bool

@@ -40,6 +40,7 @@ type History struct {
 	InterruptedRestores []time.Duration
 	AfterRejoins        []RevokedRight
 	Resources           []Resource
+	Retirements         []Retirement
 	NoReminder          string // a change that was missing while the status did not say so, or ""
 	WrongTakeover       string // a failover that took place although it had to be refused, or ""
 

@@ -268,6 +268,10 @@ var productBugs = []Bug{
 	{Name: "merge-ends-reminder", Rules: []check.Rule{check.Reminded}, Sites: true, edits: []edit{
 		{"service/merge/rejoin.go", "!q.RepeatRevocations &&", "!BUG && OLD"},
 	}},
+	// A merge retires every version below the one that it has just made current.
+	{Name: "merge-retires-version-in-use", Rules: kept, Sites: true, edits: []edit{
+		{"service/merge/minimums.go", "if hadMaterial {", "if !BUG && hadMaterial {"},
+	}},
 	// A new epoch goes on with the next version number.
 	{Name: "no-gap", Rules: []check.Rule{check.Numbered}, Sites: true, edits: []edit{
 		{"service/catalog/numbering.go", "n.Epoch == 0 || epoch == n.Epoch", "BUG || OLD"},
