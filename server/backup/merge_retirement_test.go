@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func (w *world) retireBefore(version int) {
@@ -88,4 +89,50 @@ func TestMergeKeepsTheSigningVersionOfREST(t *testing.T) {
 
 	lists(t, w.repeatRevocations(lost.save()).Open, "set the minimum with the Vault API")
 	w.do(kms.OpSign, &kms.SignRequest{KeyID: w.key, Message: []byte("x"), SigningAlgorithm: "ECDSA_SHA_256"})
+}
+
+func TestRetirementAdviceWaitsForTheNewVersion(t *testing.T) {
+	w := worldAt(t, 6)
+	lost := w.leaveBehind()
+	lost.rotate(w.key)
+	lost.retireBefore(2)
+	w.node.Service.Sites = &servicetest.Sites{Others: []*servicetest.Site{{Name: "b", Away: time.Minute}}}
+
+	lists(t, w.repeatRevocations(lost.save()).Open, "shows no WAITING version. Re-encrypt")
+}
+
+func TestRetirementInANewReplicaIsRepeatedAtOnce(t *testing.T) {
+	w := worldAt(t, 6)
+	w.key = w.tenants().NewKey(t, w.Root, &kms.CreateKeyRequest{MultiRegion: true}).KeyID
+	w.rotate(w.key)
+	w.Advance(time.Second)
+	w.node.CreateKey(w.Root) // The last common write dates the parting.
+
+	lost := w.leaveBehind()
+	lost.do(kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: w.key, ReplicaRegion: "eu-west-1"})
+	call := servicetest.Call(lost.Root, kms.OpDisableKey, &kms.RetireKeyVersionsRequest{KeyID: w.key})
+	call.Region = "eu-west-1"
+	_, err := lost.node.Service.Do(t.Context(), call)
+	w.must(err)
+
+	lists(t, w.repeatRevocations(lost.save()).Repeated, "gets min_decryption_version 2")
+}
+
+func TestMergeKeepsAVersionThatBecameCurrentAgain(t *testing.T) {
+	w := worldAt(t, 6)
+	w.key = w.importedKey()
+	second := w.importInto(w.key, "NEW_KEY_MATERIAL")
+	w.rotate(w.key)
+	lost := w.leaveBehind()
+	lost.retireBefore(2)
+
+	w.do(kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: w.key, KeyMaterialID: second})
+	w.merge(w.save(), w.key) // This sets the lost version aside.
+	w.enable(w.key)
+	fresh := w.encrypt(w.key)
+	w.importInto(w.key, "NEW_KEY_MATERIAL")
+	w.rotate(w.key)
+
+	w.repeatRevocations(lost.save())
+	w.decrypts("", fresh)
 }

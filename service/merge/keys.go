@@ -115,8 +115,12 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 		if r.View.Has(ref) || !slices.Contains(regions, k.Scope.Region) || !m.canRestoreKey(r.View, p, k, ours, offer) {
 			continue
 		}
+		offered := *k
 		if err := m.restoreKey(r, p, k, ours, offer); err != nil {
 			return nil, err
+		}
+		if len(ours) > 0 { // A new replica begins with the minimums of the related keys here.
+			m.compareMinVersions(r, p, k, &offered, true)
 		}
 		group = append(group, k)
 	}

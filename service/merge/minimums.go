@@ -47,6 +47,9 @@ func (m *merger) compareMinVersions(r *gate.Request, p *plan, ours, theirs *kms.
 
 	here := fmt.Sprintf("gets "+both+" here", raised.MinDecryption, raised.MinEncryption)
 	undo := fmt.Sprintf("set "+both+" with the Vault API", ours.MinDecryption, ours.MinEncryption)
+	if ours.Spec == kms.SymmetricDefault && raised.MinEncryption == ours.MinEncryption {
+		undo = "run " + retireCommand(ours, max(ours.MinDecryption, 1))
+	}
 	if exceedsMinimums(decryption, encryption, ours) && c.repeat(there, here, undo) {
 		*ours = raised
 		if !slices.Contains(p.keys, ours) {
@@ -65,7 +68,12 @@ func (m *merger) oldestInUse(r *gate.Request, ours, theirs, base *kms.Key) int {
 	oldest := 1
 	switch {
 	case base != nil:
-		oldest = int(base.Current().Version)
+		for _, one := range base.Materials { // A merge may have set the current one aside since.
+			isSame := func(own kms.Material) bool { return own.ID == one.ID }
+			if one.Version <= base.Current().Version && slices.ContainsFunc(ours.Materials, isSame) {
+				oldest = int(one.Version)
+			}
+		}
 	case r.Sites().Count() == 0: // With sites, a version may have become current long after its rotation.
 		for _, one := range ours.Materials {
 			// A version from Vault keeps its date, which does not show when it arrived.
@@ -94,14 +102,22 @@ func decideRetirement(d *difference, ours, theirs *kms.Key) {
 		return
 	}
 
-	steps := fmt.Sprintf("Re-encrypt that data, then run 'lockstep key rotation retire %s --before %d --region %s'",
-		ours.ID, theirs.MinDecryption, ours.Scope.Region)
-	switch {
-	case ours.Spec != kms.SymmetricDefault:
-		steps = "Once no application needs them, set the minimum with the Vault API"
-	case theirs.MinDecryption > int(ours.Newest().Version):
-		steps = "Rotate the key. " + steps
+	d.advice = fmt.Sprintf("The versions below %d may have leaked, but ", theirs.MinDecryption)
+	if ours.Spec != kms.SymmetricDefault {
+		d.advice += "applications may use them here. Once none does, set the minimum with the Vault API"
+		return
 	}
-	d.advice = fmt.Sprintf("The versions below %d may have leaked, but may also protect data that was encrypted "+
-		"here. %s", theirs.MinDecryption, steps)
+
+	d.advice += "may also protect data that was encrypted here. "
+	if theirs.MinDecryption > int(ours.Newest().Version) {
+		d.advice += "Rotate the key. "
+	}
+	if theirs.MinDecryption > int(ours.Current().Version) {
+		d.advice += "Wait until 'lockstep key describe' shows no WAITING version. "
+	}
+	d.advice += "Re-encrypt that data, then run " + retireCommand(ours, theirs.MinDecryption)
+}
+
+func retireCommand(k *kms.Key, before int) string {
+	return fmt.Sprintf("'lockstep key rotation retire %s --before %d --region %s'", k.ID, before, k.Scope.Region)
 }
