@@ -212,7 +212,7 @@ func (d *decision) send(ctx context.Context, c *client.Client, name string, key 
 
 func (d *decision) sign(ctx context.Context, c *client.Client, key ssh.Signer, batch *ceremony.ApprovalsAnswer,
 	opts []client.Option) (*ceremony.ApprovalsAnswer, error) {
-	done := d.PrintIfSlow("Waiting for ssh-agent. If you use a security key, touch it.")
+	done := d.PromptIfSlow("Waiting for ssh-agent. If you use a security key, touch it.")
 	signature, err := sshsig.Sign(bytes.NewReader(batch.Statement(d.approves)), key, sshsig.HashSHA512,
 		ceremony.ApprovalNamespace)
 	done()

@@ -63,12 +63,17 @@ func (a *App) ConfirmChanges(changes func(io.Writer), warning, action string) (b
 
 // PrintIfSlow prints text after three seconds, to tell the user why a command is taking long. Calling the returned
 // function before then cancels the message. Without a terminal, nothing is printed.
-func (a *App) PrintIfSlow(text string) (done func()) {
+func (a *App) PrintIfSlow(text string) (done func()) { return a.printIfSlow(a.Progress(), text) }
+
+// PromptIfSlow is like PrintIfSlow for a text that asks the user to act. It is also printed with -o json.
+func (a *App) PromptIfSlow(text string) (done func()) { return a.printIfSlow(a.Err, text) }
+
+func (a *App) printIfSlow(w io.Writer, text string) (done func()) {
 	if !a.CanAsk() {
 		return func() {}
 	}
 	told := make(chan struct{})
-	timer := time.AfterFunc(3*time.Second, func() { fmt.Fprintln(a.Progress(), text); close(told) })
+	timer := time.AfterFunc(3*time.Second, func() { fmt.Fprintln(w, text); close(told) })
 	return func() {
 		if !timer.Stop() {
 			<-told

@@ -37,10 +37,10 @@ func (a *App) Progress() io.Writer {
 	return a.Err
 }
 
-// Hint is like Warn for a text that would only repeat itself in a script's log, so it needs a terminal.
+// Hint is like Remark for a text that would only repeat itself in a script's log, so it needs a terminal.
 func (a *App) Hint(text string) {
 	if f, ok := a.Err.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		a.Warn(text)
+		a.Remark(text)
 	}
 }
 

@@ -83,7 +83,7 @@ address: a copy of a node's disk can receive shares in that node's place.`,
 				result.StillSealed = append(result.StillSealed, m.Name)
 			}
 			if len(result.StillSealed) > 0 && len(shares) < result.Threshold {
-				fmt.Fprintf(a.Err, "The share was relayed. Each sealed node needs %d different shares.\n",
+				fmt.Fprintf(a.Progress(), "The share was relayed. Each sealed node needs %d different shares.\n",
 					result.Threshold)
 			}
 			if err := a.Print(result, result.print); err != nil || len(shares) < result.Threshold {
