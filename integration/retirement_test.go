@@ -93,5 +93,5 @@ func TestVersionUsageIsUnknownWhileARemovedNodeServes(t *testing.T) {
 		}
 		return err
 	})
-	r.says("key rotation list "+key, true, "out of contact: "+far.Name+".")
+	r.says("key rotation list "+key, true, "out of contact: "+far.Name+" (former member).")
 }

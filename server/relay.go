@@ -199,9 +199,8 @@ func (n *node) askSealed(ctx context.Context, member string) (bool, error) {
 func (n *node) LeftBehindUntil(v *fsm.View) int64 { return membership.LeftBehindUntil(v) }
 
 // Absent implements gate.Cluster.
-func (n *node) Absent(ctx context.Context, v *catalog.View) (members, former map[string]int64, err error) {
-	members, err = n.cluster.AbsentMembers(ctx)
-	return members, membership.FormerUntil(v.State(), v.LongestRevocationBound), kmserr.From(err)
+func (n *node) Absent(ctx context.Context, v *catalog.View) (members, former map[string]int64) {
+	return n.cluster.AbsentMembers(ctx), membership.FormerUntil(v.State(), v.LongestRevocationBound)
 }
 
 // Ask implements gate.Cluster. Members that the leader does not reach count as silent without being asked.

@@ -7,9 +7,10 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 )
 
-// AbsentMembers returns, by name, the time in ms until which each member that is out of contact may still serve.
-func (n *Node) AbsentMembers(ctx context.Context) (map[string]int64, error) {
-	members, err := n.Members(ctx)
+// AbsentMembers returns, by name, the time in ms until which each member that is out of contact may still serve. If no
+// leader responds, that can be any member, including this one.
+func (n *Node) AbsentMembers(ctx context.Context) map[string]int64 {
+	members, fromLeader := n.listMembers(ctx)
 	v, now := n.fsm.View(), n.Clock()
 	until := map[string]int64{}
 	for _, m := range members {
@@ -18,12 +19,12 @@ func (n *Node) AbsentMembers(ctx context.Context) (map[string]int64, error) {
 			left = *m.LeaseLeft
 		}
 
-		isAbsent := !m.Healthy || m.Away || m.Unreachable
+		isAbsent := !fromLeader || m.Away || m.Unreachable
 		if isAbsent && left > 0 {
 			until[m.Name] = now + left.Milliseconds()
 		}
 	}
-	return until, err
+	return until
 }
 
 // withLeases sets each member's LeaseLeft.

@@ -20,13 +20,18 @@ import (
 // Members asks the leader for the members, sorted by name. If no leader responds, it returns this node's own list, in
 // which no other node is marked healthy.
 func (n *Node) Members(ctx context.Context) ([]Member, error) {
+	members, _ := n.listMembers(ctx)
+	return members, nil
+}
+
+func (n *Node) listMembers(ctx context.Context) (_ []Member, fromLeader bool) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
 	members, err := atLeader(ctx, n, methodMembers, empty{}, n.serveMembers)
 	if err != nil {
-		return n.membersSeen(nil), nil
+		return n.membersSeen(nil), false
 	}
-	return members, nil
+	return members, true
 }
 
 // PeerAddrs returns the addresses that this node may dial for each member that it knows, including itself. Trusted

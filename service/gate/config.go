@@ -104,7 +104,7 @@ type Cluster interface {
 	LeftBehindUntil(v *fsm.View) int64
 	// Absent returns, by name, the time in ms until which nodes may serve without contact: the members that are out of
 	// contact, and all former members. The time is math.MaxInt64 if there is no limit.
-	Absent(ctx context.Context, v *catalog.View) (members, former map[string]int64, err error)
+	Absent(ctx context.Context, v *catalog.View) (members, former map[string]int64)
 	// Ask sends a question to the other members, which handle it with Gate.Answer. It returns the responses that
 	// arrived within a second, and the number of members that did not respond.
 	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ import (
 
 func bindRetirement(t *gate.Table) {
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
-		t.Handlers[op].AddAlternate(gate.Write(checkRetire, retireVersions, replayKey,
+		t.Handlers[op].AddAlternate(gate.Write(checkRetire, retireVersions, replayMinVersions,
 			gate.Conditions(unusedDaysCondition)))
 	}
 	t.QuestionHandlers[questionVersionUses] = gate.NewQuestionHandler(answerVersionUses)
@@ -98,21 +97,28 @@ func checkStillServes(k *catalog.Key, before int, isDefault bool) error {
 
 // warnOfAbsent warns if a retirement of k's versions may not reach every node. A refusal would delay the response to a
 // leak.
-func warnOfAbsent(r *gate.Request, k *catalog.Key) error {
-	members, former, err := r.Cluster.Absent(r.Ctx, r.View)
-	r.Warn(describeAbsent(r, k, members, former))
-	return err
+func warnOfAbsent(r *gate.Request, k *kms.Key) {
+	if k.MinDecryption > 1 {
+		members, former := r.Cluster.Absent(r.Ctx, r.View)
+		r.Warn(describeAbsent(r, k, members, former))
+	}
 }
+
+// replayMinVersions repeats the warning, because the first response may have been lost.
+var replayMinVersions = gate.Replay(replayedKey, func(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
+	warnOfAbsent(r, k)
+	return Metadata(r, k)
+})
 
 // describeAbsent says which nodes may still encrypt with k's earlier versions, or returns "". It takes the results of
 // gate.Cluster.Absent.
-func describeAbsent(r *gate.Request, k *catalog.Key, members, former map[string]int64) string {
-	names := map[string]bool{}
+func describeAbsent(r *gate.Request, k *kms.Key, members, former map[string]int64) string {
+	var names []string
 	var last int64
-	for _, nodes := range []map[string]int64{members, former} {
+	for label, nodes := range map[string]map[string]int64{"": members, " (former member)": former} {
 		for name, until := range nodes {
 			if until > r.LogNow() {
-				names[name] = true
+				names = append(names, name+label)
 				last = max(last, until)
 			}
 		}
@@ -121,7 +127,8 @@ func describeAbsent(r *gate.Request, k *catalog.Key, members, former map[string]
 		return ""
 	}
 
-	until := "they learn of the failover or recovery"
+	slices.Sort(names)
+	until := "they learn of the failover or recovery (see 'lockstep doctor')"
 	if last != math.MaxInt64 {
 		until = kms.Time(last+time.Second.Milliseconds()).Format(time.RFC3339) + " at the latest"
 	}
@@ -132,5 +139,5 @@ func describeAbsent(r *gate.Request, k *catalog.Key, members, former map[string]
 	return fmt.Sprintf("These nodes are out of contact: %s. If they missed a rotation, they encrypt with an earlier "+
 		"version until %s. That data is unreadable while the version is retired. To get it back, wait until they "+
 		"have reconnected or stopped, accept the version again with %s, re-encrypt the data, and repeat the "+
-		"retirement.", strings.Join(slices.Sorted(maps.Keys(names)), ", "), until, undo)
+		"retirement.", strings.Join(names, ", "), until, undo)
 }

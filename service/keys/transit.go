@@ -76,7 +76,7 @@ func transitHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpScheduleKeyDeletion].AddAlternate(gate.Write(nil, deleteTransit, replayDeletion,
 		gate.Conditions(transitDeletionConditions), gate.AuditResponse(deletionAudit)))
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
-		all[op].AddAlternate(gate.Write(noteMinVersions, setMinVersions, replayKey,
+		all[op].AddAlternate(gate.Write(noteMinVersions, setMinVersions, replayMinVersions,
 			gate.Conditions(unusedDaysCondition)))
 	}
 }
@@ -174,11 +174,7 @@ func finishMinVersions(r *gate.Request, c *gate.Change, k *catalog.Key, changed 
 		transit.OwnMinimums = true
 		changed.Transit = &transit
 	}
-	if changed.MinDecryption >= max(k.MinDecryption, 2) {
-		if err := warnOfAbsent(r, k); err != nil {
-			return nil, err
-		}
-	}
+	warnOfAbsent(r, changed)
 	return finishKeyChange(r, c, changed)
 }
 

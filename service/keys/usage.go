@@ -142,10 +142,7 @@ func getKeyLastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 		return nil, err
 	}
 
-	versions, err := versionUsage(r, k, earlier, uses)
-	if err != nil {
-		return nil, err
-	}
+	versions := versionUsage(r, k, earlier, uses)
 	return &kms.KeyLastUsageAnswer{KeyID: k.ARN, KeyCreationDate: kms.Time(k.Created),
 		TrackingStartDate: kms.Time(trackedSince(r, k, usesLostUntil(r))), LastUse: lastUse(r, u),
 		Operations: useEntries(r, u.Operations), RecentCallers: useEntries(r, u.Callers), SilentNodes: silent,

@@ -67,16 +67,12 @@ func earlierMaterials(r *gate.Request, k *catalog.Key) []kms.Material {
 }
 
 // versionUsage returns the last uses of k's earlier versions, or nil if there are none.
-func versionUsage(r *gate.Request, k *catalog.Key, earlier []kms.Material, d memberUses) (*kms.VersionUsage, error) {
+func versionUsage(r *gate.Request, k *catalog.Key, earlier []kms.Material, d memberUses) *kms.VersionUsage {
 	if len(earlier) == 0 {
-		return nil, nil
+		return nil
 	}
 
-	absent, former, err := r.Cluster.Absent(r.Ctx, r.View)
-	if err != nil {
-		return nil, err
-	}
-
+	absent, former := r.Cluster.Absent(r.Ctx, r.View)
 	since := trackedSince(r, k, usesLostUntil(r))
 	for _, until := range former { // They took their uses with them.
 		since = max(since, min(until, r.LogNow()))
@@ -91,8 +87,8 @@ func versionUsage(r *gate.Request, k *catalog.Key, earlier []kms.Material, d mem
 		}
 	}
 
-	u := &kms.VersionUsage{KnownSince: kms.Time(since), SilentNodes: d.silent}
-	if warning := describeAbsent(r, k, absent, former); warning != "" {
+	u := &kms.VersionUsage{KnownSince: kms.Time(since), SilentNodes: d.silent, Warnings: []string{}}
+	if warning := describeAbsent(r, &k.Key, absent, former); warning != "" {
 		u.Warnings = []string{warning}
 	}
 	for _, m := range earlier {
@@ -103,7 +99,7 @@ func versionUsage(r *gate.Request, k *catalog.Key, earlier []kms.Material, d mem
 			LastRequested: materialUseEntry(r, last[catalog.UseKind{Material: m.ID, Requested: true}]),
 			LastRefused:   materialUseEntry(r, last[catalog.UseKind{Material: m.ID, Refused: true}])})
 	}
-	return u, nil
+	return u
 }
 
 type memberUses struct {

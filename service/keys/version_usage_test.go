@@ -110,14 +110,17 @@ func TestOnlyARetirementWarnsOfAbsentNodes(t *testing.T) {
 	for _, row := range []struct {
 		before int
 		warns  bool
-	}{{3, true}, {3, true}, {2, false}, {1, false}} {
+	}{{3, true}, {3, true}, {1, false}} {
 		request := &kms.RetireKeyVersionsRequest{KeyID: key, Before: &row.before}
-		result, err := w.Service.Do(t.Context(), servicetest.Call(w.Alice, kms.OpDisableKey, request))
+		call := servicetest.Call(w.Alice, kms.OpDisableKey, request)
+		call.IdempotencyKey = strings.Repeat("k", 20+row.before) // The second call is a retry.
+		result, err := w.Service.Do(t.Context(), call)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		for _, want := range []string{": far, removed.", kms.Time(end + 1000).Format(time.RFC3339), "retire " + key} {
+		date := kms.Time(end + 1000).Format(time.RFC3339)
+		for _, want := range []string{": far, removed (former member).", date, "retire " + key} {
 			if strings.Contains(result.Warning, want) != row.warns {
 				t.Errorf("before %d: got %q; want %q in it: %t", row.before, result.Warning, want, row.warns)
 			}

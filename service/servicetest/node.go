@@ -205,9 +205,9 @@ func (m fakeCluster) MergedUpTo(uint64) uint64 { return m.currentFaults().Merged
 func (m fakeCluster) LeftBehindUntil(*fsm.View) int64 { return m.currentFaults().LeftBehindUntil }
 
 // Absent implements gate.Cluster.
-func (m fakeCluster) Absent(context.Context, *catalog.View) (members, former map[string]int64, _ error) {
+func (m fakeCluster) Absent(context.Context, *catalog.View) (members, former map[string]int64) {
 	faults := m.currentFaults()
-	return faults.AbsentMembers, faults.FormerMembers, nil
+	return faults.AbsentMembers, faults.FormerMembers
 }
 
 // Rejoin implements gate.Cluster, for a site that has nothing to merge.

@@ -77,6 +77,10 @@ func (u versionUses) print(w io.Writer, isShown func(kms.VersionUse) bool) {
 		fmt.Fprintf(w, "Warning: uses are unknown on nodes that did not respond, are sealed or are older than "+
 			"release 9: %s.\n", strings.Join(silent, ", "))
 	}
+	if u.Usage.Warnings == nil {
+		fmt.Fprintln(w, "Warning: the node predates release 9, so requested versions, refused calls and nodes that "+
+			"are out of contact are unknown.")
+	}
 	for _, warning := range u.Usage.Warnings {
 		fmt.Fprintf(w, "Warning: %s\n", cli.Cell(warning))
 	}
