@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/internal/platform"
@@ -50,4 +52,32 @@ func automaticConnections(files int, memory int64) int {
 // connectionsIn returns how many connections of the given cost fit into the open files, and half of the memory.
 func connectionsIn(files int, memory, cost int64) int {
 	return min(filesForClients(files, reservedFiles), int(min(memory/2/cost, door.DefaultMaxConnections)))
+}
+
+// minAbandonedRate is how many connections a second must be abandoned for a warning.
+const minAbandonedRate = 2
+
+// abandonment finds out whether most TLS clients keep giving up before their handshake.
+type abandonment struct {
+	last    connlimit.Stats
+	at      time.Time // of last
+	periods int       // how many in a row were bad
+}
+
+// check warns after two periods, because the backlog of a short pause is abandoned too.
+func (a *abandonment) check(s connlimit.Stats, now time.Time) []warning {
+	if period := now.Sub(a.at); period >= watchInterval/2 { // A check can also be triggered early.
+		abandoned := s.Abandoned - a.last.Abandoned
+		a.periods++
+		if abandoned <= s.Handshakes-a.last.Handshakes || float64(abandoned) < minAbandonedRate*period.Seconds() {
+			a.periods = 0
+		}
+		a.last = s
+		a.at = now
+	}
+
+	if a.periods < 2 {
+		return nil
+	}
+	return []warning{{text: "most clients give up before the node can begin their TLS handshake", urgent: true}}
 }

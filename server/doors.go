@@ -35,6 +35,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 		MaxConnections: s.connectionLimit(cfg.Limits.MaxConnections),
 		MinConnections: connectionFloor(cfg.Limits.MaxConnections),
 		MissesSite:     s.node.cluster.MissesSite,
+		CanServe:       s.node.canServe,
 		Concurrency:    cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused,
 		SpareMemory: s.node.memory.Spare, QueueTime: queueTime})
 	s.node.doors = d
@@ -62,11 +63,10 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 	if err := s.openMetricsListener(cfg, scrapes); err != nil {
 		return err
 	}
-	s.api = d.Metered(s.api)
 	if files := s.node.files.api.Load(); files != nil {
 		s.node.useAPICertificate(files)
-		s.api = renewableListener{s.api, &s.node.apiTLS}
 	}
+	s.api = s.node.clientListener(s.api, &s.node.apiTLS)
 	if err := s.openKMIP(cfg, hooks.KMIPListener); err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func (s *Server) openKMIP(cfg config.Node, l net.Listener) error {
 		return errors.New("kmip_listen: KMIP needs the certificate of api_tls or of kmip_tls")
 	}
 	s.node.useKMIPCertificate()
-	s.kmip = renewableListener{s.node.doors.Metered(l), &s.node.kmipTLS}
+	s.kmip = s.node.clientListener(l, &s.node.kmipTLS)
 	return nil
 }
 

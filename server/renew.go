@@ -36,6 +36,14 @@ func (l renewableListener) Accept() (net.Conn, error) {
 	return tls.Server(conn, l.conf.Load()), nil
 }
 
+// clientListener subjects l to the connection limits, and adds TLS if conf is set.
+func (n *node) clientListener(l net.Listener, conf *atomic.Pointer[tls.Config]) net.Listener {
+	if conf.Load() == nil {
+		return n.doors.Metered(l)
+	}
+	return renewableListener{n.doors.ForTLS(l), conf}
+}
+
 // useAPICertificate serves new API connections with the given credentials.
 func (n *node) useAPICertificate(c *credentials) {
 	conf := &tls.Config{Certificates: []tls.Certificate{c.cert}, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}

@@ -22,10 +22,7 @@ func (s *Server) openVault(cfg config.Node, l net.Listener, d *door.Door, svc va
 		}
 	}
 	s.closeOnShutdown("Vault listener", func() error { return ignoreClosed(l.Close()) })
-	s.vault = d.Metered(l)
-	if s.node.apiTLS.Load() != nil {
-		s.vault = renewableListener{s.vault, &s.node.apiTLS}
-	}
+	s.vault = s.node.clientListener(l, &s.node.apiTLS)
 	v := vault.New(vault.Config{Service: svc, Node: s.node, Door: d, MaxPlaintext: cfg.Limits.MaxPlaintextBytes,
 		DefaultPlaintext: cfg.Limits.DefaultPayload()})
 	s.vaultHTTP = d.Server(s.node.shedConnections(v.Handler()))

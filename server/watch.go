@@ -26,6 +26,8 @@ type problemWatcher struct {
 	node     *node
 	wakeUp   chan struct{}                  // capacity 1
 	warnings atomic.Pointer[[]codedWarning] // warnings from the last check
+
+	abandonment abandonment
 }
 
 // warning is one problem to report. A warning is logged if the previous check had no equal warning. Its fields must
@@ -118,6 +120,7 @@ func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 		withCode(wire.WarningCertificateExpiry, expiryWarnings(w.node.files.expiries(), now)),
 		withCode(wire.WarningRegionMissing, w.node.regionWarnings()),
 		withCode(wire.WarningMemoryLow, w.node.memoryWarnings()),
+		withCode(wire.WarningConnectionsAbandoned, w.abandonment.check(w.node.doors.Connections(), now)),
 		withCode(wire.WarningAccountFull, w.node.accountWarnings()),
 		w.node.limitWarnings(),
 		withCode(wire.WarningLimitReminder, w.node.recoveryWarnings()), // Older commands fail at a new code.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -28,6 +29,7 @@ func watched(t *testing.T, cfg config.Node, log io.Writer) *problemWatcher {
 		log:     slog.New(slog.NewTextHandler(log, nil)),
 		catalog: catalog.New(fsm.New(fsm.Options{Logger: quiet}), "aws", quiet)}
 	n.cfg.Audit.RequireFile = false
+	n.doors = door.New(door.Config{})
 	if n.audit, err = audit.New(audit.Options{Sinks: []audit.Sink{&flaky{}}}); err != nil {
 		t.Fatal(err)
 	}

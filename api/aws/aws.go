@@ -94,6 +94,7 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, in *door.Admission, s 
 	result, err := in.Do(q.Context(), e.service, c)
 	if err != nil {
 		e.Failed(w, q, err)
+		e.ShedConnection(w, q, err)
 		err = e.addHostHint(err, q.Host)
 	}
 	return result, err

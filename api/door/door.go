@@ -62,6 +62,8 @@ type Config struct {
 	MinConnections func() int
 	// MissesSite, if set, reports whether another site may have taken over; see wire.HeaderIfNewest.
 	MissesSite func() bool
+	// CanServe, if set, reports whether the node can serve cryptographic operations; see ShedConnection.
+	CanServe func() bool
 }
 
 // Door holds the state and limits that all HTTP doors of a node share. It is safe for concurrent use.
@@ -73,6 +75,7 @@ type Door struct {
 	source          func(peer string, forwarded []string) string
 	onRefused       func(door string, code kms.Code)
 	missesSite      func() bool
+	canServe        func() bool
 	log             *slog.Logger
 	bodyLimit       int64
 	bodyTimeout     time.Duration
@@ -94,6 +97,7 @@ type Door struct {
 func New(c Config) *Door {
 	d := &Door{
 		missesSite: c.MissesSite,
+		canServe:   c.CanServe,
 		index:      c.Index, source: c.Source, onRefused: c.Refused, log: c.Logger, bodyLimit: c.BodyLimit,
 		bodyTimeout:     c.BodyTimeout,
 		jsonContentType: []string{"application/json"}, noStore: []string{"no-store"}, newline: []byte("\n")}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/connlimit"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // DefaultMaxConnections is the most client connections that a node keeps unless it is configured otherwise.
@@ -16,8 +17,22 @@ const DefaultMaxConnections = 65536
 // Connections returns the figures of the client connections on all ports.
 func (d *Door) Connections() connlimit.Stats { return d.conns.Stats() }
 
-// Metered makes the connections of l count by the size of their requests. TLS goes on top of the result.
+// Metered makes the connections of l count by the size of their requests.
 func (d *Door) Metered(l net.Listener) net.Listener { return d.conns.Metered(l) }
+
+// ForTLS is like Metered, and drops connections whose client has given up. TLS goes on top of the result.
+func (d *Door) ForTLS(l net.Listener) net.Listener { return d.conns.ForTLS(l) }
+
+// ShedConnection closes the connection after the response if err refuses a call because this node cannot serve. A load
+// balancer moves only new connections to another node.
+func (d *Door) ShedConnection(w http.ResponseWriter, q *http.Request, err error) {
+	if kms.CodeOf(err).Class() != kms.ClassUnavailable || d.canServe == nil || d.canServe() {
+		return
+	}
+	if conn, ok := q.Context().Value(connKey{}).(net.Conn); ok && d.conns.MayShed(conn) {
+		w.Header().Set("Connection", "close")
+	}
+}
 
 // Paced makes the handshakes of conf yield to the node's other work, and returns conf. Its connections must be served
 // by Server or Serve.

@@ -9,6 +9,7 @@ package rest
 import (
 	"cmp"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -131,6 +132,10 @@ func (d *Door) prepareCall(in *door.Admission, w http.ResponseWriter, q *http.Re
 }
 
 func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, result *gate.Result, err error) {
+	if err != nil && !strings.HasPrefix(b.route.Path, "/v1/sys/") { // Operators need to stay with a node that fails.
+		d.door.ShedConnection(w, q, err)
+	}
+
 	switch {
 	case err != nil && result != nil:
 		d.door.ErrorAt(w, q, result.Epoch, result.Index, b.explain(err))

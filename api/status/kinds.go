@@ -326,6 +326,9 @@ var (
 		"{node} has run out of client connections since it started: {evicted} evicted, {refused} refused",
 		"check that clients reuse their connections; the node's log names an address. For more connections, raise the "+
 			"node's open-file and memory limits, and limits.max_connections if it is set")
+	connectionsAbandoned = kind(Problem, "connections_abandoned", "{node}: {message}",
+		"give the node more CPU. Make clients reuse their connections, and spread them over the nodes with "+
+			"LOCKSTEP_SPREAD=all or a load balancer. If the certificate has an RSA key, a P-256 key is cheaper")
 	throttled = kind(Reminder, "throttled",
 		"{node} has throttled {throttled} of {all} requests ({percent}%) in the last {minutes} minutes",
 		"find the caller with 'lockstep audit search --error throttled --since 10m'. If the principal is Unknown, the "+

@@ -42,6 +42,8 @@ var warningKinds = map[wire.WarningCode]*Kind{
 	wire.WarningLimitReached:      limitReached,
 	wire.WarningDataDirMissing:    dataDirMissing,
 	wire.WarningWritesStalled:     stalled,
+
+	wire.WarningConnectionsAbandoned: connectionsAbandoned,
 }
 
 // WarningCodes returns the warning codes of this release.

@@ -39,6 +39,8 @@ const (
 	WarningLimitReached      WarningCode = "limit_reached"
 	WarningDataDirMissing    WarningCode = "data_dir_missing"
 	WarningWritesStalled     WarningCode = "writes_stalled"
+
+	WarningConnectionsAbandoned WarningCode = "connections_abandoned"
 )
 
 // IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.

@@ -102,6 +102,30 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 1m
         exp_samples: []
+  - name: LockstepConnectionsAbandoned fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="connections_abandoned"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="LockstepConnectionsAbandoned"}'
+            value: 1
+  - name: LockstepConnectionsAbandoned is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="receiving_snapshot"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 1m
+        exp_samples: []
   - name: LockstepVersionsDiffer fires
     interval: 5m
     input_series:

@@ -92,6 +92,13 @@ groups:
           summary: "The leader {{ $labels.instance }} commits no changes"
           description: "The voters answer heartbeats, but have stored none of the leader's entries for 40 s. Revocations fail too."
           runbook: "Run 'lockstep doctor', which says whether a restart is safe. Check the voters' disks, and the MTU of the network between the nodes."
+      - alert: LockstepConnectionsAbandoned
+        expr: lockstep_health_warning{code="connections_abandoned"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Most clients of {{ $labels.instance }} give up before their TLS handshake"
+          description: "The node gets more new connections than it can accept in time (lockstep_connections_abandoned_total)."
+          runbook: "Give the node more CPU. Make clients reuse their connections, and spread them over the nodes with LOCKSTEP_SPREAD=all or a load balancer."
       - alert: LockstepVersionsDiffer
         expr: count by (job) (count by (job, version) (lockstep_build_info)) > 1
         for: 12h

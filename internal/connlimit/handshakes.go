@@ -22,6 +22,35 @@ const maxHandshakeWait = 8 * time.Second
 
 var errTooManyHandshakes = errors.New("the node is busy with other TLS handshakes")
 
+// ForTLS is like Metered, and belongs below TLS. It accepts only as fast as the node can work, and drops connections
+// whose client has already given up. A plain HTTP client may close its side after a request, so it needs Metered.
+func (p *Pool) ForTLS(l net.Listener) net.Listener { return p.Metered(screenedListener{l, p}) }
+
+type screenedListener struct {
+	net.Listener
+	pool *Pool
+}
+
+// Accept implements net.Listener.
+func (l screenedListener) Accept() (net.Conn, error) {
+	for {
+		runtime.Gosched() // A backlog stays in the kernel, where a client that leaves costs almost nothing.
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+
+		closed, hasSent := hungUp(conn)
+		if !closed {
+			return conn, nil
+		}
+		if hasSent { // The checks of load balancers send nothing.
+			l.pool.abandoned.Add(1)
+		}
+		conn.Close()
+	}
+}
+
 // AwaitHandshake delays the cryptography of a TLS handshake until it is the connection's turn. It fails if the
 // client gives up or the connection is evicted first, so the Pool's limit also bounds those that wait.
 //
@@ -36,15 +65,18 @@ func (p *Pool) AwaitHandshake(ctx context.Context, conn net.Conn) error {
 
 	turn := p.handshakes.Join("", "", fairqueue.Unlimited)
 	err := awaitTurn(ctx, turn, removed)
+	if closed, _ := hungUp(conn); closed {
+		turn.Abandon()
+		p.abandoned.Add(1)
+		socket(conn).Close() // Otherwise TLS would send an alert.
+		return io.EOF
+	}
 	if err != nil {
 		turn.Leave()
 		return err
 	}
-	if turn.Queued() && hasHungUp(conn) {
-		turn.Abandon()
-		return io.EOF
-	}
 
+	p.begun.Add(1)
 	runtime.Gosched() // Go behind the work that is ready now.
 	turn.Leave()
 	endMessage(conn)
@@ -64,8 +96,8 @@ func awaitTurn(ctx context.Context, turn *fairqueue.Turn, removed <-chan struct{
 	}
 }
 
-// hasHungUp reports whether the client is known to have closed a connection from which nothing is being read.
-func hasHungUp(conn net.Conn) (closed bool) {
+// hungUp is platform.HungUp for a connection from which nothing is being read.
+func hungUp(conn net.Conn) (closed, unread bool) {
 	conn = socket(conn)
 	if metered, ok := conn.(*meteredConn); ok {
 		conn = metered.Conn
@@ -73,12 +105,10 @@ func hasHungUp(conn net.Conn) (closed bool) {
 
 	tcp, ok := conn.(syscall.Conn)
 	if !ok {
-		return false
+		return false, false
 	}
-	raw, err := tcp.SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) { closed = platform.AtEOF(fd) })
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { closed, unread = platform.HungUp(fd) }) // It fails after an eviction.
 	}
-
-	return closed || err != nil
+	return closed, unread
 }

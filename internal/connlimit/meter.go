@@ -17,8 +17,7 @@ const (
 	largeRequest = 64 << 10 // Beyond this many bytes, the doors limit the number of requests.
 )
 
-// Metered returns a listener whose connections count toward the limit by the size of their requests. It
-// belongs below TLS, so that it sees handshakes too.
+// Metered returns a listener whose connections count toward the limit by the size of their requests.
 func (p *Pool) Metered(l net.Listener) net.Listener { return meteredListener{l, p} }
 
 type meteredListener struct {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/fairqueue"
@@ -25,6 +26,9 @@ const (
 type Stats struct {
 	Open, Pinned, Limit int
 	Evicted, Refused    uint64
+
+	// These count the TLS clients whose handshake the node has begun, and those that had given up by then.
+	Handshakes, Abandoned uint64
 }
 
 // Pool limits the client connections of a node, on all ports together. api/door/DESIGN.md has the order of eviction and
@@ -38,6 +42,8 @@ type Pool struct {
 	onFull     func(closed net.Addr)
 	handshakes *fairqueue.Set // see AwaitHandshake
 
+	begun, abandoned atomic.Uint64 // see Stats
+
 	mu                    sync.Mutex // guards the remaining fields
 	open                  map[net.Conn]*entry
 	pinned                map[*entry]func() bool
@@ -47,6 +53,7 @@ type Pool struct {
 	burstBegan, burstSeen time.Time
 	evicted, refused      uint64
 	excess                int // the sum of entry.excess
+	shedding              shedding
 }
 
 // NewPool returns an empty Pool. It calls limit for each new connection, and onFull for each that it closes.
@@ -79,7 +86,8 @@ func (p *Pool) Add(conn net.Conn) bool {
 	if s := p.Stats(); s.Open >= s.Limit {
 		p.recheckPinned()
 	}
-	e := &entry{conn: socket(conn), from: Source(conn.RemoteAddr().String()), removed: make(chan struct{})}
+	e := &entry{conn: socket(conn), from: Source(conn.RemoteAddr().String()), removed: make(chan struct{}),
+		opened: time.Now()}
 	for p.shouldWait(e.from) {
 		time.Sleep(time.Millisecond)
 	}
@@ -297,5 +305,6 @@ func (p *Pool) recheckPinned() {
 func (p *Pool) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return Stats{Open: len(p.open), Pinned: len(p.pinned), Limit: p.capacity(), Evicted: p.evicted, Refused: p.refused}
+	return Stats{Open: len(p.open), Pinned: len(p.pinned), Limit: p.capacity(), Evicted: p.evicted, Refused: p.refused,
+		Handshakes: p.begun.Load(), Abandoned: p.abandoned.Load()}
 }

@@ -24,6 +24,7 @@ const (
 type entry struct {
 	conn          net.Conn
 	from          netip.Prefix
+	opened        time.Time
 	authenticated bool
 	excess        int           // its memory beyond MinCost
 	removed       chan struct{} // closed when the entry leaves the Pool

@@ -11,6 +11,9 @@ import (
 // running is the clock that BootClock reads. It keeps running while the machine sleeps; see clock_gettime(3).
 const running = unix.CLOCK_MONOTONIC
 
+// pollPeerClosed is the event for a socket whose peer has closed it, even if data is unread.
+const pollPeerClosed = unix.POLLHUP
+
 // ExcludeFromDumps does nothing. macOS cannot exclude pages from a core dump, but Harden disables core dumps.
 func ExcludeFromDumps([]byte) error { return nil }
 

@@ -13,6 +13,9 @@ import (
 // running is the clock that BootClock reads. No FreeBSD clock is documented to keep running during suspend.
 const running = unix.CLOCK_MONOTONIC
 
+// pollPeerClosed is the event for a socket whose peer has closed it, even if data is unread.
+const pollPeerClosed = unix.POLLRDHUP
+
 // ExcludeFromDumps excludes the pages of mem from core dumps.
 func ExcludeFromDumps(mem []byte) error { return unix.Madvise(mem, unix.MADV_NOCORE) }
 

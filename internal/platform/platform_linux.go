@@ -13,6 +13,9 @@ import (
 // running is the clock that BootClock reads. It keeps running during suspend.
 const running = unix.CLOCK_BOOTTIME
 
+// pollPeerClosed is the event for a socket whose peer has closed it, even if data is unread.
+const pollPeerClosed = unix.POLLRDHUP
+
 // ExcludeFromDumps excludes the pages of mem from core dumps.
 func ExcludeFromDumps(mem []byte) error { return unix.Madvise(mem, unix.MADV_DONTDUMP) }
 

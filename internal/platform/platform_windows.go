@@ -47,8 +47,8 @@ func Harden() error {
 	return nil
 }
 
-// AtEOF always reports false on Windows, where Go's sockets cannot be examined without blocking.
-func AtEOF(uintptr) bool { return false }
+// HungUp always reports false on Windows, where Go's sockets cannot be examined without blocking.
+func HungUp(uintptr) (closed, unread bool) { return false, false }
 
 // BootClock returns the time since the machine started, including time spent suspended.
 func BootClock() time.Duration { return windows.DurationSinceBoot() }

@@ -45,13 +45,20 @@ func OpenFileLimit() int {
 	return int(min(limit.Cur, math.MaxInt32))
 }
 
-// AtEOF reports whether a read from a non-blocking socket would find it closed or reset. It consumes nothing.
-func AtEOF(socket uintptr) bool {
+// HungUp reports whether the peer has closed or reset a non-blocking socket, and whether it has left data unread. It
+// consumes nothing.
+func HungUp(socket uintptr) (closed, unread bool) {
 	n, _, err := unix.Recvfrom(int(socket), make([]byte, 1), unix.MSG_PEEK)
 	if err != nil {
-		return errors.Is(err, unix.ECONNRESET)
+		return errors.Is(err, unix.ECONNRESET), false
 	}
-	return n == 0
+	if n == 0 {
+		return true, false
+	}
+
+	events := []unix.PollFd{{Fd: int32(socket), Events: unix.POLLIN | pollPeerClosed}}
+	_, _ = unix.Poll(events, 0) // After a failure no event is set, so the socket counts as open.
+	return events[0].Revents&(pollPeerClosed|unix.POLLHUP) != 0, true
 }
 
 // BootClock returns the time since a fixed moment, including time that the machine spent suspended.
