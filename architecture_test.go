@@ -64,7 +64,7 @@ var rules = []rule{
 	{[]string{"fsm"}, []string{"storage", "internal/parallel"}, "the state machine never has a key"},
 	{
 		[]string{"auth/policy", "auth/sigv4", "auth/oidc", "auth/limit"},
-		[]string{"internal/text", "internal/egress"},
+		[]string{"internal/text", "internal/egress", "internal/dial"},
 		"the code that judges strangers' input can be reviewed alone",
 	},
 	{
@@ -84,6 +84,8 @@ var rules = []rule{
 
 // exceptions lists what single packages may import although a rule forbids it.
 var exceptions = map[string][]string{
+	// This package adds no dependency, and none of its types is part of the client's API.
+	"api/client": {"internal/dial"},
 	// These commands read the files of backups and of stopped nodes.
 	"cmd/lockstep/internal/backupcmd": {"server/backup/...", "server/offline", "storage", "fsm/level"},
 	// This one copies objects as a client of two KMIP servers.

@@ -5,7 +5,8 @@
 //   - Peers are authenticated. Each side presents a certificate from the cluster's CA that names a node, and a dialed
 //     peer's certificate must name the node that was dialed. Before a stream is used, both sides exchange a [Hello],
 //     which [Config.Check] must accept on each side.
-//   - Callers refer to nodes by name. The address is resolved on every dial.
+//   - Callers refer to nodes by name. The address is resolved on every dial. While DNS is down, a peer is dialed at
+//     the IP address at which it last passed the certificate check.
 //   - A definite failure is distinguished from an unknown outcome. If a call gets no response, its [CallError] says
 //     whether the request may have reached the peer.
 //   - Frames, calls in flight, queued bytes, handshakes and waiting times are all limited.

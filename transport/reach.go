@@ -19,7 +19,7 @@ const maxProbeError = 200 // bytes
 //
 // The error is short and names no other address, so it may be shown to anyone.
 func (t *Transport) Probe(ctx context.Context, name, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, probing{}, true), dialTimeout)
 	defer cancel()
 
 	s, err := t.dial(ctx, name, addr, ChannelRPC)

@@ -95,7 +95,7 @@ func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) 
 	if err != nil {
 		return unreachable(err)
 	}
-	raw, err := t.cfg.Dial(ctx, addr)
+	raw, err := t.connect(ctx, addr)
 	if err != nil {
 		return unreachable(err)
 	}

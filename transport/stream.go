@@ -164,7 +164,7 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	raw, err := t.cfg.Dial(ctx, addr)
+	raw, err := t.connect(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("%w: node %s at %s: %w", ErrUnreachable, name, addr, err)
 	}
@@ -206,6 +206,7 @@ func (t *Transport) dialHandshake(ctx context.Context, raw net.Conn, addr string
 		return nil, err
 	}
 	s.peer.DialedAt = addr
+	t.noteVerified(addr, raw)
 	if err := sendHello(conn, t.localHello()); err != nil {
 		return nil, err
 	}

@@ -97,7 +97,7 @@ type Config struct {
 	Ready func() bool
 	// Resolve returns the host:port of a node. It is called for each dial. If Resolve is nil, no name can be resolved.
 	Resolve func(name string) (addr string, err error)
-	// Dial opens a connection. The default uses net.Dialer.
+	// Dial replaces the network in tests, and may be nil.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	// Intercept is a test hook, and may be nil.
@@ -141,7 +141,8 @@ type Transport struct {
 
 	callsSent, callsServed, dials, accepts, refused atomic.Uint64
 
-	gossip atomic.Pointer[gossipNet]
+	gossip   atomic.Pointer[gossipNet]
+	verified sync.Map // netip.Addr by host:port; see connect
 
 	mu       sync.Mutex
 	closed   bool                 // guarded by mu
@@ -206,12 +207,6 @@ func (c *Config) complete() error {
 	}
 	if c.Resolve == nil {
 		c.Resolve = func(name string) (string, error) { return "", fmt.Errorf("no address for node %s", name) }
-	}
-	if c.Dial == nil {
-		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", addr)
-		}
 	}
 	if err := CheckNode(c.Name, c.Cert, c.CA); err != nil {
 		return fmt.Errorf("transport: %w", err)

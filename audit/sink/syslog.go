@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 )
 
 // SyslogOptions configures OpenSyslog.
@@ -282,17 +283,17 @@ func (s *SyslogSink) dial() (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.options.Timeout)
 	defer cancel()
 	if s.url.Kind == SyslogUDP {
-		return (&net.Dialer{}).DialContext(ctx, "udp", s.url.Addr)
+		return dial.Dialer{}.DialContext(ctx, "udp", s.url.Addr)
 	}
-	d := &net.Dialer{Control: setAckTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second,
-		Interval: 5 * time.Second, Count: 3}}
+	d := dial.Dialer{Dialer: net.Dialer{Control: setAckTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true,
+		Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 3}}}
 	if s.url.Kind == SyslogTLS {
 		if s.options.Renewed != nil {
 			if c := s.options.Renewed(); c != nil {
 				s.tls = collectorTLSConfig(c, s.url)
 			}
 		}
-		return (&tls.Dialer{NetDialer: d, Config: s.tls}).DialContext(ctx, "tcp", s.url.Addr)
+		return d.DialTLS(ctx, s.url.Addr, s.tls)
 	}
 	return d.DialContext(ctx, "tcp", s.url.Addr)
 }

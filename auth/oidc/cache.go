@@ -3,6 +3,8 @@ package oidc
 import (
 	"context"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/dial"
 )
 
 // Limits of the cache of issuers' keys.
@@ -184,7 +186,7 @@ func (v *Verifier) startFetch(ctx context.Context, p *Provider, s *issuerState) 
 	}
 	go func() {
 		time.Sleep(pause)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), v.timeout)
+		ctx, cancel := dial.WithTimeout(context.WithoutCancel(ctx), v.timeout)
 		defer cancel()
 		keys, fresh, err := v.fetch(ctx, k)
 		v.finishFetch(s, f, keys, fresh, err)

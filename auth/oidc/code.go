@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-kms/lockstep/internal/dial"
 )
 
 // This file implements the authorization code flow with PKCE; see OpenID Connect Core 1.0, 3.1, and RFC 7636.
@@ -122,7 +124,7 @@ func (c *Code) post(ctx context.Context, client *http.Client, address string, se
 // withEndpoint looks up an endpoint in the issuer's discovery document and passes it to the given function.
 func (v *Verifier) withEndpoint(ctx context.Context, p *Provider, name string,
 	use func(context.Context, *http.Client, string, map[string]any) error) error {
-	ctx, cancel := context.WithTimeout(ctx, v.timeout)
+	ctx, cancel := dial.WithTimeout(ctx, v.timeout)
 	defer cancel()
 	client, document, err := v.discover(ctx, &v.signInLimiter, issuerKey{p.Owner, p.Issuer, p.CA})
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"strconv"
 	"syscall"
+
+	"github.com/lockstep-kms/lockstep/internal/dial"
 )
 
 // Rules say where a tenant may make a node connect.
@@ -44,12 +46,12 @@ func Dial(ctx context.Context, address string, rules Rules, proxy Proxy) (net.Co
 	case rules.Names(host, uint16(port)):
 		return tunnel(ctx, via, address)
 	}
-	all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	all, err := dial.Lookup(ctx, host)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", err, ErrUnnamed)
 	}
 	for _, a := range all {
-		conn, failure := dialResolved(ctx, host, netip.AddrPortFrom(a.Unmap().WithZone(""), uint16(port)), rules, proxy)
+		conn, failure := dialResolved(ctx, host, netip.AddrPortFrom(a.WithZone(""), uint16(port)), rules, proxy)
 		if failure == nil {
 			return conn, nil
 		}
@@ -68,7 +70,7 @@ func dialDirectly(ctx context.Context, host, address string, rules Rules) (net.C
 		}
 		return rules.Check(ctx, host, at)
 	}}
-	return d.DialContext(ctx, "tcp", address)
+	return dial.Dialer{Dialer: d}.DialContext(ctx, "tcp", address)
 }
 
 // dialResolved chooses the route anew, so that a name for a loopback address does not lead into the proxy's machine.

@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/dial"
 )
 
 // Proxy chooses the proxy for a request, or nil for none, as in http.Transport. A nil Proxy never chooses one.
@@ -60,13 +62,7 @@ func (p Proxy) route(address string) (*url.URL, error) {
 func tunnel(ctx context.Context, via *url.URL, target string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, tunnelTimeout)
 	defer cancel()
-	dial := new(net.Dialer).DialContext
-	port := "80"
-	if via.Scheme == "https" {
-		dial = new(tls.Dialer).DialContext
-		port = "443"
-	}
-	conn, err := dial(ctx, "tcp", net.JoinHostPort(via.Hostname(), cmp.Or(via.Port(), port)))
+	conn, err := dialProxy(ctx, via)
 	if err != nil {
 		// The cause is not wrapped, or callers would take the proxy's DNS and TLS errors for the target's.
 		return nil, fmt.Errorf("%w: %v", ErrProxy, err)
@@ -81,6 +77,15 @@ func tunnel(ctx context.Context, via *url.URL, target string) (net.Conn, error) 
 		return nil, fmt.Errorf("%w: %w", ErrProxy, err)
 	}
 	return conn, nil
+}
+
+func dialProxy(ctx context.Context, via *url.URL) (net.Conn, error) {
+	var d dial.Dialer
+	host := via.Hostname()
+	if via.Scheme == "https" {
+		return d.DialTLS(ctx, net.JoinHostPort(host, cmp.Or(via.Port(), "443")), &tls.Config{ServerName: host})
+	}
+	return d.DialContext(ctx, "tcp", net.JoinHostPort(host, cmp.Or(via.Port(), "80")))
 }
 
 func connect(conn net.Conn, user *url.Userinfo, target string) error {

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // AskEach asks all addresses at once, without credentials. An address that fails to answer soon has a nil result.
 func AskEach[Answer any](ctx context.Context, a *App, addrs []string,
 	ask func(*client.Client, context.Context) (*Answer, error)) []*Answer {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := dial.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	answers := make([]*Answer, len(addrs))
 	var wg sync.WaitGroup

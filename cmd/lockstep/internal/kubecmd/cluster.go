@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -61,7 +62,7 @@ func (n *cluster) reload() error {
 func (n *cluster) RoundTrip(q *http.Request) (*http.Response, error) {
 	cfg := n.current.Load().cfg
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS.Clone(),
-		TLSHandshakeTimeout: cfg.Timeout, DisableKeepAlives: true}
+		DialContext: dial.Dialer{}.DialContext, TLSHandshakeTimeout: cfg.Timeout, DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // This also ends a dial that the request gave up.
 	return transport.RoundTrip(q)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -119,7 +120,7 @@ type probedNode struct {
 
 // probe returns the nodes that respond, the furthest first. It asks all at once, because a lost site may hang.
 func (f *failoverCommand) probe(ctx context.Context, addrs []string) ([]probedNode, error) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := dial.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	nodes, errs := make([]probedNode, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup

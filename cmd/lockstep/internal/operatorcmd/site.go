@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -171,7 +172,7 @@ func (a commands) awaitSwitchover(ctx context.Context, c *client.Client, site st
 
 // awaitReports gives a new leader a moment to hear from as many nodes as were up before.
 func awaitReports(ctx context.Context, c *client.Client, seen *kms.SitesAnswer, up int) *kms.SitesAnswer {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := dial.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	for countUp(seen) < up && transport.Pause(ctx, switchoverPollInterval) {
 		if next, err := c.ListSites(ctx); err == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -56,7 +57,7 @@ The command also works at a disconnected site, until the site's revocation bound
 
 // fetchHealth sets r.Nodes, without their metrics.
 func fetchHealth(ctx context.Context, a *cli.App, r *status.Report) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, siteHealthTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, siteHealthTimeout)
 	defer cancel()
 	r.Nodes, err = queryAll(a, func(to *client.Client, addr string) *status.Reported {
 		return &status.Reported{Node: queryNode(ctx, a, to, addr)}
