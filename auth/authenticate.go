@@ -104,7 +104,8 @@ func unauthenticated(kind FailureKind, identity, message, reason string) error {
 
 func errUnauthenticated(f *Failure) error {
 	return kms.Errorf(kms.CodeUnauthenticated, "The request is not authenticated: the access key is missing, unknown "+
-		"or disabled, the secret or signature is wrong, or the session has ended.").WithCause(f)
+		"or disabled, the secret or signature is wrong, the session has ended, or the client certificate has expired "+
+		"or is not accepted.").WithCause(f)
 }
 
 // RejectedSession returns the error for a session token that is not valid. The reason appears only in the node's log.

@@ -223,7 +223,9 @@ type askFunc func(context.Context, *node, *options) error
 func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc) error {
 	order, attempts := c.nodesInTryOrder(), c.cfg.Attempts
 	preferred := int32(order[0].index)
-	if t.aboutNode {
+	// With a spread, all clients must still agree on the node that collects the shares of an unseal.
+	isListed := c.cfg.Spread > 0 && !t.bySite
+	if t.aboutNode || isListed {
 		order = slices.Clone(c.nodes)
 	}
 	if t.once {
@@ -277,7 +279,9 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 			o.meta.Addr = n.baseURL
 		}
 		if err == nil {
-			c.routing.preferred.CompareAndSwap(preferred, int32(n.index)) // A probe may have changed it since.
+			if !isListed {
+				c.routing.preferred.CompareAndSwap(preferred, int32(n.index)) // A probe may have changed it since.
+			}
 			c.routing.readmit(n)
 			return nil
 		}
@@ -347,8 +351,8 @@ func (c *Client) withTimeout(ctx context.Context, o *options, n *node, ask askFu
 
 // nodesInTryOrder returns the nodes, starting with the node that last responded.
 func (c *Client) nodesInTryOrder() []*node {
-	last := int(c.routing.preferred.Load())
-	return append(slices.Clone(c.nodes[last:]), c.nodes[:last]...)
+	last := slices.Index(c.order, c.nodes[c.routing.preferred.Load()])
+	return slices.Concat(c.order[last:], c.order[:last])
 }
 
 // pause sleeps for the Retry-After time of err, but at least pauseMin and at most pauseMax. It returns false if ctx

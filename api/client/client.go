@@ -25,6 +25,8 @@
 // node that gave no response, until a health check in the background finds it serving. A read that is slow by nature,
 // such as generating an RSA key pair, searching the audit log or reviewing access, moves on only as a write does.
 //
+// While a node is not responding, only one call at a time connects to it, and the others share its result.
+//
 // With [Config.Site], operations go to the nodes of that site while one of them serves, and otherwise to other sites.
 //
 // After a failover, calls avoid the nodes that were left behind, once the client has reached one that took over.
@@ -41,9 +43,11 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"net"
+	"math"
+	randv2 "math/rand/v2"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -86,6 +90,12 @@ type Config struct {
 	// Site is the site at which the program runs. The client then prefers that site's nodes among Addrs. It learns the
 	// nodes' sites from their health, which it requests in the background every 5 s while it is in use.
 	Site string
+	// Spread makes operations try the first Spread of Addrs, or with [SpreadAll] all of them, in a random order that
+	// New chooses. The others follow as listed. A fleet of clients then uses all of these nodes.
+	Spread int
+	// Certificate, if set, returns the client certificate for each request, in place of TLS.Certificates. When it
+	// returns another pointer, the client replaces its connections. It is not used with HTTP. See [RenewedCertificate].
+	Certificate func() *tls.Certificate
 	// OnLongWait, if set, is told which sites are out of contact when a call with WaitAll has taken some seconds. The
 	// list is empty if the caller may not list the sites. It is called from another goroutine, at most once for each
 	// attempt, and never in a cluster without sites.
@@ -98,6 +108,9 @@ type Config struct {
 	// with that token in rejected. It must be safe for concurrent use. See [TokenFile.Session].
 	Session func(ctx context.Context, c *Client, rejected string) (string, error)
 }
+
+// SpreadAll is the [Config.Spread] that includes every address.
+const SpreadAll = math.MaxInt
 
 func (c *Config) redact() {
 	for _, secret := range []*string{&c.SecretAccessKey, &c.SessionToken} {
@@ -119,6 +132,7 @@ func (c Config) Format(f fmt.State, _ rune) {
 type Client struct {
 	cfg     Config
 	nodes   []*node
+	order   []*node // nodes in the order of Config.Spread
 	routing *routing
 	routes  map[string][]wire.Route // by name
 	ranking *ranking                // nil without Config.Site, or with a single address
@@ -219,6 +233,7 @@ func New(c Config) (*Client, error) {
 		cl.nodes = append(cl.nodes,
 			&node{index: i, baseURL: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
 	}
+	cl.spread()
 	cl.takeCredentials()
 	cl.seen = newSightings(cl)
 	if c.Site != "" && len(cl.nodes) > 1 {
@@ -239,20 +254,19 @@ func New(c Config) (*Client, error) {
 		}
 
 		cl.cfg.HTTP = &http.Client{
-			Transport: &http.Transport{
-				Proxy:               http.ProxyFromEnvironment,
-				DialContext:         (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
-				TLSClientConfig:     c.TLS.Clone(), // net/http adds its protocols to the configuration.
-				TLSHandshakeTimeout: 5 * time.Second,
-				MaxIdleConnsPerHost: 256,
-				IdleConnTimeout:     90 * time.Second,
-				ForceAttemptHTTP2:   true,
-			},
+			Transport: newTransport(c),
 			// The API never redirects, and credentials must not be sent to a redirect's target.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}
 	}
 	return cl, nil
+}
+
+func (c *Client) spread() {
+	c.order = slices.Clone(c.nodes)
+	first := c.order[:min(max(c.cfg.Spread, 0), len(c.order))]
+	randv2.Shuffle(len(first), reflect.Swapper(first))
+	c.routing.preferred.Store(int32(c.order[0].index))
 }
 
 // As returns a client that takes its credentials, Session, Account, Region and UserAgent from cfg. It shares all else

@@ -2,12 +2,14 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"strconv"
 	"strings"
 )
 
@@ -21,8 +23,10 @@ import (
 //	LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY           PEM files of a client certificate and its key
 //	LOCKSTEP_ROLE, LOCKSTEP_WEB_IDENTITY_TOKEN_FILE     a role, and an OIDC token to log in with; see [TokenFile]
 //	LOCKSTEP_ACCOUNT, LOCKSTEP_REGION, LOCKSTEP_SITE    see [Config]
+//	LOCKSTEP_SPREAD                                     "all", or a number; see [Config.Spread]
 //
-// One of the four credentials is required, and the first that is set identifies the caller.
+// One of the four credentials is required, and the first that is set identifies the caller. A client certificate is
+// read again when it is renewed; see [RenewedCertificate].
 //
 // Unlike the command, FromEnv uses no profiles or saved logins, and fails if LOCKSTEP_PROFILE is set. A program under
 // 'lockstep run' inherits credentials only with --keep-credentials.
@@ -45,8 +49,15 @@ func FromEnv() (*Client, error) {
 		}
 	}
 	var err error
+	if cfg.Spread, err = spreadFromEnv(); err != nil {
+		return nil, err
+	}
 	if cfg.TLS, err = tlsFromEnv(); err != nil {
 		return nil, err
+	}
+	if all := cfg.TLS.Certificates; len(all) > 0 {
+		cfg.Certificate = RenewedCertificate(all[0], os.Getenv("LOCKSTEP_CLIENT_CERT"),
+			os.Getenv("LOCKSTEP_CLIENT_KEY"))
 	}
 	c, err := New(cfg)
 	if err != nil { // That error quotes the address, which may contain a password.
@@ -57,6 +68,19 @@ func FromEnv() (*Client, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+func spreadFromEnv() (int, error) {
+	text := os.Getenv("LOCKSTEP_SPREAD")
+	if text == "all" {
+		return SpreadAll, nil
+	}
+
+	n, err := strconv.ParseUint(cmp.Or(text, "0"), 10, 31)
+	if err != nil {
+		return 0, errors.New("client: set LOCKSTEP_SPREAD to all, or to the number of addresses to spread calls over")
+	}
+	return int(n), nil
 }
 
 // identityFromEnv checks that cfg has an identity, or gives it that of the token file.

@@ -78,7 +78,8 @@ func (c *Client) do(q *http.Request, n *node, isRead bool) (*http.Response, erro
 	// The absence of a connection proves nothing with a custom transport, unless it has shown that it reports them.
 	var traced, connected atomic.Bool
 	_, isStandard := cmp.Or(c.cfg.HTTP.Transport, http.DefaultTransport).(*http.Transport)
-	traced.Store(isStandard || q.Context().Err() != nil)
+	_, isOwn := c.cfg.HTTP.Transport.(*transport)
+	traced.Store(isStandard || isOwn || q.Context().Err() != nil)
 	trace := &httptrace.ClientTrace{GetConn: func(string) { traced.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 

@@ -27,7 +27,7 @@ func TestErrorsNameTheProxy(t *testing.T) {
 
 		// net/http reads the environment only once, and uses no proxy for loopback addresses.
 		c.nodes[0].proxy = http.ProxyURL(via)
-		c.cfg.HTTP.Transport.(*http.Transport).Proxy = http.ProxyURL(via)
+		c.cfg.HTTP.Transport.(*transport).pool.Load().Proxy = http.ProxyURL(via)
 		_, err = c.SealStatus(t.Context())
 		if err == nil || !strings.Contains(err.Error(), via.Host+" in HTTP") ||
 			!strings.Contains(err.Error(), "NO_PROXY") || strings.Contains(err.Error(), "hunter2") {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/netip"
 	"net/url"
 	"os"
 	"os/exec"
@@ -14,6 +15,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -21,6 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/fakedns"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/internal/testutil/need"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -174,6 +177,13 @@ func inEach(t *testing.T, languages []string, test func(t *testing.T, language s
 }
 
 func driveGo() error {
+	if ms, err := strconv.Atoi(os.Getenv(slowLookups)); err == nil {
+		fakedns.Set("slow.test", func() []netip.Addr {
+			<-time.After(time.Duration(ms) * time.Millisecond)
+			return []netip.Addr{netip.MustParseAddr("127.0.0.1")}
+		})
+	}
+
 	c, err := client.FromEnv()
 	if err != nil {
 		return err

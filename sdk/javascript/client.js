@@ -1,11 +1,15 @@
 // A client of Lockstep's REST API that fails over between nodes. types.d.ts describes its methods, and
 // docs/integrations/rest.md has the settings and the retry rules.
-import { randomUUID, X509Certificate } from "node:crypto";
+import { randomInt, randomUUID, X509Certificate } from "node:crypto";
+import dns from "node:dns";
 import { setMaxListeners } from "node:events";
-import { createReadStream, readFileSync } from "node:fs";
+import { createReadStream, readFileSync, statSync } from "node:fs";
+import { readFile, stat } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
+import { isIP } from "node:net";
 import { hostname } from "node:os";
+import { resolve as absolute } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
@@ -18,7 +22,7 @@ import { inspect } from "node:util";
  * @typedef {{header: string, renewAt: number, expiresAt: number}} Session
  */
 
-const SETTINGS = ["addr", "cacert", "account", "region", "site", "profile"];
+const SETTINGS = ["addr", "cacert", "account", "region", "site", "profile", "spread"];
 const CREDENTIALS = [["sessionToken"], ["accessKeyId", "secretAccessKey"], ["clientCert", "clientKey"],
   ["role", "webIdentityTokenFile"]];
 
@@ -47,6 +51,7 @@ const MAY_HAVE_APPLIED = ["outcome_unknown", "audit_blocked", "internal"];
 const NOT_APPLIED = ["invalid_state", "already_exists", "idempotency_mismatch", "validation", "too_large"];
 const LONGEST_CALL = 300_000; // The cluster remembers an idempotency key for longer.
 const AVOID_FOR = 300_000; // After this time, a node that failed regains its place in the list.
+const LONGEST_LOOKUP = 30_000;
 const MAX_RESPONSE = 16 << 20;
 const MAX_BATCH_BYTES = 60 << 10; // A node serves fewer requests at a time if they exceed 64 KiB.
 
@@ -86,6 +91,7 @@ export class BatchError extends LockstepError {
 /** @implements {API} */
 export class Client {
   #nodes;
+  #order; // #nodes in the order of LOCKSTEP_SPREAD
   #timeoutMs;
   #retryForMs;
   /** @type {Record<string, string>} */
@@ -110,9 +116,10 @@ export class Client {
         "LOCKSTEP_ADDR");
     }
 
-    const tls = secureContext(settings);
+    const tls = new TLS(settings);
     const urls = (typeof addr === "string" ? addr.split(",") : addr).map((url) => url.trim()).filter(Boolean);
     this.#nodes = (urls.length ? urls : [""]).map((url, index) => new Node(url, index, tls));
+    this.#order = spread(this.#nodes, String(settings.spread || 0));
     this.#timeoutMs = settings.timeoutMs;
     this.#retryForMs = settings.retryForMs ?? 10_000;
     if (account) this.#headers["Lockstep-Account"] = printable(account, "LOCKSTEP_ACCOUNT");
@@ -306,7 +313,8 @@ export class Client {
     const began = performance.now();
     let deadline = began + LONGEST_CALL;
     request.firstTurnAt = undefined;
-    let untried = this.#nodes.slice(0, request.once ? 1 : undefined);
+    const order = request.path.startsWith("/v1/sys/") ? this.#nodes : this.#order; // Some must stay with one node.
+    let untried = request.once ? this.#nodes.slice(0, 1) : order;
     const readyAt = this.#nodes.map(() => began);
     /** @type {LockstepError[]} */
     const errors = [];
@@ -339,7 +347,7 @@ export class Client {
       const wait = Math.max(0, Math.min(...readyAt) - performance.now()) + pause * (1 + Math.random());
       if (performance.now() + wait >= deadline) throw combine(errors.filter(Boolean));
       await sleep(wait, undefined, { ref: false });
-      untried = this.#nodes.filter(({ index }) => readyAt[index] <= performance.now());
+      untried = order.filter(({ index }) => readyAt[index] <= performance.now());
     }
   }
 
@@ -428,9 +436,14 @@ class Node {
   silent = ""; // If it last failed without a response, this says how.
   quick = new Queue();
   slow = new Queue(); // Writes that wait for a leader must not hold up decryption.
+  struggles = false; // An attempt to connect has failed, and none has been quick since.
+  /** @type {Promise<void> | undefined} */
+  connecting; // the one attempt to connect while the node struggles
+  /** @type {Function[]} */
+  awaitingLookup = [];
 
-  /** @param {string} addr @param {number} index @param {import("node:tls").SecureContext} secureContext */
-  constructor(addr, index, secureContext) {
+  /** @param {string} addr @param {number} index @param {TLS} tls */
+  constructor(addr, index, tls) {
     const url = URL.canParse(addr) && new URL(addr);
     if (!url || !["http:", "https:"].includes(url.protocol)) { // The address is omitted: it may contain a password.
       throw new TypeError("set LOCKSTEP_ADDR to the nodes' URLs, separated by commas, such as " +
@@ -443,10 +456,22 @@ class Node {
     this.prefix = url.pathname.replace(/\/+$/, "");
     this.url = url.origin + this.prefix;
     this.transport = url.protocol === "https:" ? https : http;
+    this.tls = tls;
+    this.secureContext = tls.context;
+    this.agent = this.newAgent();
+  }
+
+  newAgent() {
+    /** @type {import("node:net").LookupFunction} */
+    const lookup = (host, options, callback) => { // Connections share a lookup, because only two run at a time.
+      if (this.awaitingLookup.push(callback) > 1) return;
+      dns.lookup(host, options, (...answer) => this.awaitingLookup.splice(0).forEach((each) => each(...answer)));
+    };
 
     // Idle connections end after a minute, because firewalls drop old ones silently.
-    const options = { keepAlive: true, timeout: 60_000, secureContext, rejectUnauthorized: true };
-    this.agent = new this.transport.Agent(options);
+    const { secureContext } = this;
+    const options = { keepAlive: true, timeout: 60_000, secureContext, rejectUnauthorized: true, lookup };
+    return new this.transport.Agent(options);
   }
 
   /** Nodes that have failed come last, the latest last. Silence counts for more, because it costs a timeout. */
@@ -455,8 +480,12 @@ class Node {
     return this.failedAt + (this.silent ? AVOID_FOR : 0);
   }
 
+  idle() {
+    return Object.values(this.agent.freeSockets).flat().filter((socket) => !socket?.destroyed);
+  }
+
   close() {
-    for (const socket of Object.values(this.agent.freeSockets).flat()) socket?.destroy();
+    for (const socket of this.idle()) socket?.destroy();
   }
 
   /** @type {(request: Request) => Promise<any>} */
@@ -467,9 +496,18 @@ class Node {
     try {
       if (turn) await turn;
       request.firstTurnAt ??= performance.now();
+      if (performance.now() >= this.tls.checkAt) await this.tls.check();
+      if (this.secureContext !== this.tls.context) { // Nodes check the certificate for each request.
+        this.close();
+        this.secureContext = this.tls.context;
+        this.agent = this.newAgent();
+      }
+
+      const hasFailed = () => this.silent && this.failedAt > failedAt;
+      while (this.connecting && !hasFailed() && !this.idle().length) await this.connecting;
       request.signal?.throwIfAborted();
       // If the node has failed during the wait, the whole queue moves on, and so costs one timeout.
-      if (this.silent && this.failedAt > failedAt) throw new LockstepError("unavailable", this.silent);
+      if (hasFailed()) throw new LockstepError("unavailable", this.silent);
       return this.interpret(request, ...await this.exchange(request));
     } finally {
       queue.leave();
@@ -485,9 +523,11 @@ class Node {
       /** @type {NodeJS.Timeout | undefined} */
       let timer;
       let ended = false;
+      const connected = outgoing.reusedSocket ? () => {} : this.beginConnecting(request.connectTimeoutMs);
       const fail = (/** @type {NodeJS.ErrnoException} */ cause) => {
         if (ended) return;
         ended = true;
+        connected(false);
         clearTimeout(timer);
         reject(signal?.aborted && !request.inFlight ? signal.reason : this.lost(cause, request, outgoing.socket));
         outgoing.destroy();
@@ -499,6 +539,7 @@ class Node {
         timer = setTimeout(expire, Math.min(ms, 2 ** 31 - 1)).unref();
       };
       const send = () => {
+        connected(true);
         if (signal?.aborted) return outgoing.destroy();
         request.inFlight = true;
         limitTo(request.timeoutMs);
@@ -508,7 +549,8 @@ class Node {
       outgoing.on("error", fail).on("socket", (socket) => {
         socket.unref();
         if (outgoing.reusedSocket) return send();
-        limitTo(request.connectTimeoutMs);
+        limitTo(isIP(host) ? request.connectTimeoutMs : LONGEST_LOOKUP);
+        socket.once("lookup", () => ended || limitTo(request.connectTimeoutMs));
         socket.once(transport === https ? "secureConnect" : "connect", send);
       }).on("response", (incoming) => {
         /** @type {Buffer[]} */
@@ -528,12 +570,35 @@ class Node {
     });
   }
 
+  /**
+   * While the node struggles, other attempts wait for this one. More handshakes would keep it overloaded.
+   * @type {(limitMs: number) => (succeeded: boolean) => void}
+   */
+  beginConnecting(limitMs) {
+    const began = performance.now();
+    let release = () => {};
+    const own = this.struggles && (this.connecting = new Promise((resolve) => release = resolve));
+    let ended = false;
+    return (succeeded) => {
+      if (ended) return;
+      ended = true;
+      const took = performance.now() - began;
+      const wasSlow = took > limitMs / 2 && took < 2 * limitMs; // Only a name lookup can take longer.
+      this.struggles = !succeeded || (this.struggles && wasSlow);
+      if (own) this.connecting = undefined;
+      release();
+    };
+  }
+
   /** @type {(request: Request, incoming: http.IncomingMessage, body: Buffer) => any} */
   interpret(request, { statusCode: status = 0, headers }, body) {
     if (status === 200 && NOT_JSON.includes(request.route)) return body;
     const response = parse(body);
     if (response && status >= 200 && status < 300) return response;
     if (request.route === "GET /v1/sys/health" && response?.sealed !== undefined) return response;
+
+    // Behind a load balancer, other connections may lead to the same node.
+    if (status === 503 && headers.connection === "close") this.close();
 
     let detail = response?.error;
     if (typeof detail?.code !== "string") { // such as a proxy's error page
@@ -554,7 +619,7 @@ class Node {
   lost(cause, request, socket) {
     this.failedAt = performance.now();
     this.silent = `${this.url}: ${cause.message || cause.code}`;
-    this.close();
+    if (request.inFlight) this.close();
 
     if (socket?.authorizationError) {
       const detail = `${this.url}: certificate rejected: ${cause.message}; check LOCKSTEP_CACERT and the address`;
@@ -625,21 +690,75 @@ function unknown(request, cause) {
   return Object.assign(error, { cause, idempotencyKey: request.once ? undefined : request.headers["Idempotency-Key"] });
 }
 
-/** @param {Settings} settings */
-function secureContext({ cacert, clientCert, clientKey }) {
-  let remedy = "set LOCKSTEP_CACERT to the path of a readable PEM file";
-  try {
-    const ca = cacert ? readFileSync(cacert) : undefined;
-    if (ca) new X509Certificate(ca); // createSecureContext accepts any text.
+/** @type {(nodes: Node[], setting: string) => Node[]} */
+function spread(nodes, setting) {
+  if (!/^(all|\d+)$/.test(setting)) {
+    throw new TypeError("set LOCKSTEP_SPREAD to all, or to the number of addresses to spread calls over");
+  }
 
-    remedy = "set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a certificate and its key, " +
-      "without a passphrase";
-    const identity = (clientCert || clientKey) &&
-      { cert: readFileSync(clientCert ?? ""), key: readFileSync(clientKey ?? "") };
-    const options = { ca, ...identity, allowPartialTrustChain: true }; // An intermediate CA can be the trust anchor.
-    return createSecureContext(options);
-  } catch (error) { // Its message is omitted, because the path may be a key that was set by mistake.
-    throw new TypeError(`${remedy}: ${/** @type {NodeJS.ErrnoException} */ (error).code}`);
+  const order = [...nodes];
+  for (let left = nodes.slice(0, setting === "all" ? undefined : Number(setting)).length; left > 1; left--) {
+    order.splice(left - 1, 0, ...order.splice(randomInt(left), 1));
+  }
+  return order;
+}
+
+/** The TLS context, which is replaced when the client certificate is renewed. */
+class TLS {
+  checkAt = Infinity;
+  /** @type {Promise<unknown> | undefined} */
+  #checking;
+  #ca;
+  /** @type {{path: string, owner: number}[]} */
+  #files = []; // the certificate and its key
+  /** @type {Buffer | undefined} */
+  #cert;
+
+  /** @param {Settings} settings */
+  constructor({ cacert, clientCert, clientKey }) {
+    let remedy = "set LOCKSTEP_CACERT to the path of a readable PEM file";
+    try {
+      this.#ca = cacert ? readFileSync(cacert) : undefined;
+      if (this.#ca) new X509Certificate(this.#ca); // createSecureContext accepts any text.
+
+      remedy = "set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a certificate and its key, " +
+        "without a passphrase";
+      const paths = clientCert || clientKey ? [clientCert ?? "", clientKey ?? ""] : [];
+      this.context = this.#newContext(paths.map((path) => readFileSync(path)));
+      if (paths.length && paths.every((path) => typeof path === "string" && statSync(path).isFile())) {
+        this.#files = paths.map((path) => ({ path: absolute(path), owner: statSync(path).uid }));
+        this.checkAt = performance.now() + 1000;
+      }
+    } catch (error) { // Its message is omitted, because the path may be a key that was set by mistake.
+      throw new TypeError(`${remedy}: ${/** @type {NodeJS.ErrnoException} */ (error).code}`);
+    }
+  }
+
+  /** @param {Buffer[]} pair */
+  #newContext([cert, key]) {
+    const options = { ca: this.#ca, cert, key, allowPartialTrustChain: true }; // An intermediate CA can be the anchor.
+    const context = createSecureContext(options);
+    this.#cert = cert;
+    return context;
+  }
+
+  /** Waits only briefly, because a file system can hang. */
+  check() {
+    return this.#checking ??= Promise.race([sleep(200, undefined, { ref: false }), this.#renew()]);
+  }
+
+  async #renew() {
+    try {
+      const pair = await Promise.all(this.#files.map(async ({ path, owner }) => {
+        const info = await stat(path);
+        return info.isFile() && info.uid === owner ? readFile(path) : Buffer.alloc(0);
+      }));
+      if (pair.every(({ length }) => length) && !this.#cert?.equals(pair[0])) this.context = this.#newContext(pair);
+    } catch {
+      // The pair may be half written.
+    }
+    this.checkAt = performance.now() + 1000;
+    this.#checking = undefined;
   }
 }
 

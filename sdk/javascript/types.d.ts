@@ -14,6 +14,8 @@ export interface Settings {
   webIdentityTokenFile?: string;
   account?: string;
   region?: string;
+  /** Tries "all" addresses, or this many of the first, in a random order of the client's own. */
+  spread?: number | string;
   /** Not supported. */
   site?: "";
   /** Not supported. */

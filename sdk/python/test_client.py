@@ -115,6 +115,16 @@ class Concurrency(Case):
         self.assertTrue(round_trip(1))
         self.assertIs(client._nodes[0].idle[-1][0], connection, "a child has used the parent's connection")
 
+    def test_forked_workers_choose_their_own_order(self):
+        spread = Client([f"http://127.0.0.1:{port}" for port in range(1, 21)], session_token="t", spread="all")
+        parents = spread._order[:]
+        if (pid := os.fork()) == 0:
+            try:
+                spread.call("GET", "no path")
+            finally:
+                os._exit(spread._order == parents)
+        self.assertEqual(os.waitpid(pid, 0)[1], 0)
+
     def test_write_after_the_node_closed_the_connection(self):
         closed = threading.Event()
 

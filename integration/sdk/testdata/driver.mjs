@@ -1,9 +1,19 @@
 // Makes the calls that driver_test.go orders, one JSON line each.
+import dns from "node:dns";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Client, LockstepError } from "../../../sdk/javascript/client.js";
 
 const client = Client.fromEnv();
+
+if (process.env.SLOW_LOOKUP_MS) {
+  const { lookup } = dns;
+  let queue = Promise.resolve(); // Real lookups also wait for a thread.
+  dns.lookup = (host, ...rest) => {
+    queue = queue.then(() => sleep(Number(process.env.SLOW_LOOKUP_MS))).then(() => lookup("127.0.0.1", ...rest));
+  };
+}
 
 async function call({ method, path, body }) {
   try {

@@ -8,6 +8,7 @@ docs/integrations/rest.md has the settings and the retry rules.
 """
 
 import base64
+import contextlib
 import functools
 import http.client
 import json
@@ -17,6 +18,7 @@ import random
 import re
 import socket
 import ssl
+import stat
 import threading
 import time
 import urllib.parse
@@ -122,16 +124,21 @@ class Client:
                  access_key_id: str | None = None, secret_access_key: str | None = None, client_cert: _Path = None,
                  client_key: _Path = None, role: str | None = None, web_identity_token_file: _Path = None,
                  account: str | None = None, region: str | None = None, site: str | None = None,
-                 profile: str | None = None, timeout: float | None = None, retry_for: float = 10) -> None:
+                 profile: str | None = None, timeout: float | None = None, retry_for: float = 10,
+                 spread: int | str | None = None) -> None:
         if profile:
             raise ValueError("only the lockstep command reads LOCKSTEP_PROFILE: unset it, and set LOCKSTEP_ADDR")
         if site:
             raise ValueError("this client does not support LOCKSTEP_SITE: unset it, and put the site's nodes first in "
                              "LOCKSTEP_ADDR")
 
-        tls = _tls_context(cacert, client_cert, client_key)
+        if not re.fullmatch("all|[0-9]*", str(spread or "")):
+            raise ValueError("set LOCKSTEP_SPREAD to all, or to the number of addresses to spread calls over")
+
+        self._tls = _TLS(cacert, client_cert, client_key)
         addrs = addr.split(",") if isinstance(addr, str) else addr
-        self._nodes = [_Node(url, tls) for url in [url.strip() for url in addrs if url.strip()] or [""]]
+        self._nodes = [_Node(url, self._tls) for url in [url.strip() for url in addrs if url.strip()] or [""]]
+        self._spread = len(self._nodes) if spread == "all" else min(int(spread or 0), len(self._nodes))
         self._timeout = timeout
         self._retry_for = retry_for
         self._headers = {"User-Agent": "lockstep-python", "Content-Type": "application/json"}
@@ -157,7 +164,19 @@ class Client:
             self._role = role if role.startswith("arn:") else arn
             self._session = _Session("", 0, 0)
 
+        self._start_in_process()
+
+    def _start_in_process(self) -> None:
+        """After a fork, the parent still uses the connections, and may have held the locks."""
+        self.close()
         self._login_lock = threading.Lock()
+        self._tls.lock = threading.Lock()
+        for node in self._nodes:
+            node.dial_lock = threading.Lock()
+
+        # Workers may have seeded the random module alike.
+        first = random.SystemRandom().sample(self._nodes[:self._spread], self._spread)
+        self._order = first + self._nodes[self._spread:]
         self._pid = os.getpid()
 
     @classmethod
@@ -166,7 +185,7 @@ class Client:
         credential among the overrides hides the other kinds in the environment."""
         given = {name: value for name, value in overrides.items() if value is not None}
         kinds = [names for names in _CREDENTIALS if any(map(given.get, names))] or _CREDENTIALS
-        names = {"addr", "cacert", "account", "region", "site", "profile"}.union(*kinds)
+        names = {"addr", "cacert", "account", "region", "site", "profile", "spread"}.union(*kinds)
         settings: dict[str, Any] = {name: os.environ.get(f"LOCKSTEP_{name.upper()}", "") for name in names}
         return cls(**settings | given)
 
@@ -257,10 +276,8 @@ class Client:
     def call(self, method: str, path: str, body: Mapping[str, Any] | None = None, *,
              idempotency_key: str | None = None, timeout: float | None = None) -> Any:
         """Calls any route, and returns the parsed response. Encode names in path, and bytes in body, yourself."""
-        if self._pid != os.getpid():  # The parent process still uses the connections, and may have held the lock.
-            self.close()
-            self._login_lock = threading.Lock()
-            self._pid = os.getpid()
+        if self._pid != os.getpid():
+            self._start_in_process()
 
         request = self._request(method, path, body, timeout)
         if request.route.writes:
@@ -308,7 +325,8 @@ class Client:
         route = request.route
         began = time.monotonic()
         deadline = began + _LONGEST_CALL
-        untried = self._nodes[:1] if route.once else self._nodes[:]
+        order = self._nodes if route.path.startswith("/v1/sys/") else self._order  # Some must stay with one node.
+        untried = self._nodes[:1] if route.once else order[:]
         ready_at = dict.fromkeys(untried, began)
         errors: dict[_Node, Error] = {}
         in_doubt = False
@@ -430,9 +448,9 @@ class _Request:
 
 
 class _Node:
-    """One address with its idle connections. Threads share it without a lock, because each change is atomic."""
+    """One address with its idle connections. Threads share those without a lock, because each change is atomic."""
 
-    def __init__(self, addr: str, tls: ssl.SSLContext) -> None:
+    def __init__(self, addr: str, tls: "_TLS") -> None:
         try:
             url = urllib.parse.urlsplit(addr)
             self.host = (url.hostname or "").encode("idna").decode()
@@ -449,6 +467,9 @@ class _Node:
         self.tls = tls if url.scheme == "https" else None
         self.idle: list[tuple[http.client.HTTPConnection, float]] = []
         self.failure = (False, -math.inf)  # whether the node last failed without a response, and when
+        self.struggles = False  # A dial has failed, and none has been quick since.
+        self.dial_error: OSError | None = None  # the latest
+        self.dial_lock = threading.Lock()
 
     def rank(self) -> tuple[bool, float]:
         """Nodes that have failed come last, the latest last. Silence counts for more, because it costs a timeout."""
@@ -464,18 +485,49 @@ class _Node:
         except IndexError:
             return None
 
-    def connect(self, timeout: float) -> http.client.HTTPConnection:
+    def reuse(self, context: ssl.SSLContext | None) -> http.client.HTTPConnection | None:
         while entry := self.take_idle():
             connection, idle_since = entry
-            if time.monotonic() - idle_since < 60 and _is_open(connection.sock):  # Firewalls drop old ones silently.
+            is_recent = time.monotonic() - idle_since < 60  # Firewalls drop old ones silently.
+            if is_recent and getattr(connection.sock, "context", None) is context and _is_open(connection.sock):
                 return connection
             connection.close()
+        return None
 
-        if self.tls:
-            connection = http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=self.tls)
-        else:
-            connection = http.client.HTTPConnection(self.host, self.port, timeout=timeout)
-        connection.connect()
+    def connect(self, timeout: float) -> http.client.HTTPConnection:
+        """While the node struggles, one thread dials at a time. More handshakes would keep it overloaded."""
+        context = self.tls.current() if self.tls else None
+        if connection := self.reuse(context):
+            return connection
+
+        if self.struggles:
+            earlier = self.dial_error
+            if not self.dial_lock.acquire(timeout=timeout):
+                raise TimeoutError("timed out")
+            try:
+                if connection := self.reuse(context):
+                    return connection
+                if self.dial_error and self.dial_error is not earlier:
+                    raise self.dial_error
+                if self.struggles:
+                    return self.dial(context, timeout)
+            finally:
+                self.dial_lock.release()
+        return self.dial(context, timeout)
+
+    def dial(self, context: ssl.SSLContext | None, timeout: float) -> http.client.HTTPConnection:
+        connection = (http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=context) if context
+                      else http.client.HTTPConnection(self.host, self.port, timeout=timeout))
+        began = time.monotonic()
+        try:
+            connection.connect()
+        except OSError as error:
+            self.dial_error = error
+            self.struggles = True
+            raise
+
+        if not timeout / 2 < time.monotonic() - began < 2 * timeout:  # Only a name lookup can take longer.
+            self.struggles = False
         return connection
 
     def attempt(self, request: _Request) -> Any:
@@ -488,6 +540,8 @@ class _Node:
 
         if connection.sock:
             self.idle.append((connection, time.monotonic()))
+        elif response.status == 503:  # Behind a load balancer, other connections may lead to the same node.
+            self.close()
 
         if response.status == 200 and request.route.name in _NOT_JSON:
             return body
@@ -503,7 +557,8 @@ class _Node:
 
     def lost(self, cause: Exception, sent: bool) -> Error:
         self.failure = (True, time.monotonic())
-        self.close()
+        if sent:
+            self.close()
 
         if isinstance(cause, ssl.SSLCertVerificationError):
             error = Error("unavailable", f"{self.url}: certificate rejected: {cause.verify_message}; check "
@@ -587,6 +642,44 @@ def _unknown(request: _Request, last: Error) -> Error:
     error.idempotency_key = None if request.route.once else request.headers["Idempotency-Key"]
     error.__cause__ = last
     return error
+
+
+class _TLS:
+    """The TLS context, which is replaced when the client certificate is renewed."""
+
+    def __init__(self, cacert: _Path, cert: _Path, key: _Path) -> None:
+        self.paths = [os.path.abspath(path) if path else None for path in (cacert, cert, key)]
+        self.files = self.stat() if cert else None
+        self.context = _tls_context(cacert, cert, key)
+        self.check_at = time.monotonic() + 1 if self.files else math.inf
+        self.lock = threading.Lock()
+
+    def stat(self) -> tuple[list[int], list[object]] | None:
+        """Returns the files' owners and versions, or None unless all are regular files."""
+        try:
+            found = [os.stat(path) for path in self.paths if path]
+        except (OSError, ValueError):
+            return None
+        if not all(stat.S_ISREG(s.st_mode) for s in found):
+            return None
+        return [s.st_uid for s in found], [(s.st_ino, s.st_size, s.st_mtime_ns, s.st_ctime_ns) for s in found]
+
+    def current(self) -> ssl.SSLContext:
+        if time.monotonic() >= self.check_at and self.lock.acquire(timeout=0.2):  # A file system can hang.
+            try:
+                if time.monotonic() >= self.check_at:
+                    self.renew()
+                    self.check_at = time.monotonic() + 1
+            finally:
+                self.lock.release()
+        return self.context
+
+    def renew(self) -> None:
+        files = self.stat()
+        if files and self.files and files[0] == self.files[0] and files != self.files:
+            with contextlib.suppress(ValueError):  # The pair may be half written.
+                self.context = _tls_context(*self.paths)
+                self.files = files
 
 
 def _tls_context(cacert: _Path, cert: _Path, key: _Path) -> ssl.SSLContext:

@@ -7,9 +7,7 @@ package cli
 
 import (
 	"cmp"
-	"crypto/tls"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -19,7 +17,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // defaultAddr is where the first node of 'lockstep dev' listens.
@@ -195,7 +192,9 @@ func (a *App) ConnectTo(addrs []string) (*client.Client, error) {
 // ConnectAnonymously returns a client for one node, without an access key or a session. Call it after Connect, whose
 // TLS settings it reuses: their files may have been pipes, which cannot be read again.
 func (a *App) ConnectAnonymously(addr string) (*client.Client, error) {
-	return client.New(client.Config{Addrs: []string{addr}, TLS: a.stored.lastTLS.Load(), UserAgent: a.userAgent()})
+	last := cmp.Or(a.stored.lastTLS.Load(), new(tlsSettings))
+	return client.New(client.Config{Addrs: []string{addr}, TLS: last.config, Certificate: last.certificate,
+		UserAgent: a.userAgent()})
 }
 
 // ConnectAs returns a client that acts as a login, at the addresses and with the profile that the login was made for.
@@ -245,12 +244,12 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 	if err != nil {
 		return client.Config{}, err
 	}
-	tlsConfig, err := s.loadTLS(a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""),
+	settings, err := s.loadTLS(a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""),
 		there.FlagOrEnv(a.clientCert, certVariable, ""), there.FlagOrEnv(a.clientKey, keyVariable, ""))
 	if err != nil {
 		return client.Config{}, err
 	}
-	s.lastTLS.Store(tlsConfig)
+	s.lastTLS.Store(settings)
 	return client.Config{
 		Addrs:           addrs,
 		AccessKeyID:     id.AccessKeyID,
@@ -259,7 +258,8 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 		Session:         a.webSession(id),
 		Region:          a.FlagOrEnv(a.region, "LOCKSTEP_REGION", ""),
 		Account:         a.Account(),
-		TLS:             tlsConfig,
+		TLS:             settings.config,
+		Certificate:     settings.certificate,
 		Timeout:         a.timeout,
 		UserAgent:       a.userAgent(),
 		Site:            a.FlagOrEnv(a.site, "LOCKSTEP_SITE", ""),
@@ -269,36 +269,3 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 }
 
 func (a *App) userAgent() string { return "lockstep-cli/" + a.Version }
-
-// loadTLS reads the files anew, unless one is a pipe that an earlier connection has emptied.
-func (s *stored) loadTLS(caFile, certFile, keyFile string) (*tls.Config, error) {
-	for _, file := range []string{caFile, certFile, keyFile} {
-		info, err := os.Stat(file)
-		if last := s.lastTLS.Load(); last != nil && err == nil && !info.Mode().IsRegular() {
-			return last, nil
-		}
-	}
-	return loadTLSConfig(caFile, certFile, keyFile)
-}
-
-func loadTLSConfig(caFile, certFile, keyFile string) (*tls.Config, error) {
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
-	if caFile != "" {
-		pool, err := transport.LoadPool(caFile)
-		if err != nil {
-			return nil, err
-		}
-		cfg.RootCAs = pool
-	}
-	if (certFile == "") != (keyFile == "") {
-		return nil, UsageErrorf("a client certificate and its key must be specified together")
-	}
-	if certFile != "" {
-		pair, err := transport.LoadPair(certFile, keyFile)
-		if err != nil {
-			return nil, err
-		}
-		cfg.Certificates = []tls.Certificate{pair}
-	}
-	return cfg, nil
-}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -33,8 +32,8 @@ type stored struct {
 
 	remarks []string // see Warn
 
-	laterLevel atomic.Uint32              // a level of the cluster that the program does not know, or 0
-	lastTLS    atomic.Pointer[tls.Config] // of the last connection, or nil
+	laterLevel atomic.Uint32               // a level of the cluster that the program does not know, or 0
+	lastTLS    atomic.Pointer[tlsSettings] // of the last connection, or nil
 }
 
 // Store returns the folder with the person's profiles and logins.

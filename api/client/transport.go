@@ -1,0 +1,148 @@
+package client
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/dial"
+)
+
+// transport is the http.RoundTripper of a client without Config.HTTP.
+type transport struct {
+	tls         *tls.Config
+	certificate func() *tls.Certificate // nil without Config.Certificate
+	pool        atomic.Pointer[pool]
+	hosts       sync.Map // *host by URL.Host
+	hasOneAddr  bool
+}
+
+// pool holds the connections that were made with one client certificate.
+type pool struct {
+	*http.Transport
+	certificate *tls.Certificate
+}
+
+func newTransport(c Config) *transport {
+	t := &transport{tls: c.TLS.Clone(), certificate: c.Certificate, hasOneAddr: len(c.Addrs) == 1}
+	t.pool.Store(t.newPool(nil))
+	return t
+}
+
+func (t *transport) newPool(certificate *tls.Certificate) *pool {
+	conf := t.tls.Clone() // net/http adds its protocols to the configuration.
+	if certificate != nil {
+		if conf == nil {
+			conf = new(tls.Config)
+		}
+		conf.Certificates = []tls.Certificate{*certificate}
+	}
+
+	return &pool{certificate: certificate, Transport: &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         dial.Dialer{Dialer: net.Dialer{Timeout: 3 * time.Second}}.DialContext,
+		TLSClientConfig:     conf,
+		TLSHandshakeTimeout: 5 * time.Second,
+		MaxIdleConnsPerHost: 256,
+		IdleConnTimeout:     90 * time.Second,
+		ForceAttemptHTTP2:   true,
+	}}
+}
+
+// currentPool replaces the connections if the certificate was renewed, because nodes check it for each request.
+func (t *transport) currentPool() *pool {
+	p := t.pool.Load()
+	if t.certificate == nil {
+		return p
+	}
+
+	if c := t.certificate(); c != p.certificate && t.pool.CompareAndSwap(p, t.newPool(c)) {
+		p.CloseIdleConnections()
+	}
+	return t.pool.Load()
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *transport) RoundTrip(q *http.Request) (*http.Response, error) {
+	h, ok := t.hosts.Load(q.URL.Host)
+	if !ok {
+		h, _ = t.hosts.LoadOrStore(q.URL.Host, new(host))
+	}
+
+	p := t.currentPool()
+	r, err := h.(*host).roundTrip(p, q)
+
+	// The address may be a load balancer's, with more connections that lead to the node which has just refused.
+	if err == nil && r.StatusCode == http.StatusServiceUnavailable && r.Close && t.hasOneAddr {
+		p.CloseIdleConnections()
+	}
+	return r, err
+}
+
+// host limits a node that is not responding to one handshake at a time. Otherwise a fleet of clients can keep an
+// overloaded node busy with handshakes that they then abandon.
+type host struct {
+	silent  atomic.Bool // The last request got no response.
+	attempt atomic.Pointer[connectAttempt]
+}
+
+// connectAttempt is the one request that may connect to a silent host.
+type connectAttempt struct {
+	done chan struct{}
+	err  error // why it has failed, unless its caller gave up
+}
+
+func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Response, error) {
+	for h.silent.Load() {
+		other := h.attempt.Load()
+		if other == nil {
+			if own := (&connectAttempt{done: make(chan struct{})}); h.attempt.CompareAndSwap(nil, own) {
+				return h.connect(next, q, own)
+			}
+			continue
+		}
+
+		if trace := httptrace.ContextClientTrace(q.Context()); trace != nil && trace.GetConn != nil {
+			trace.GetConn(q.URL.Host) // This tells askConnected that the request may move to another node.
+		}
+		select {
+		case <-other.done:
+			if other.err != nil {
+				return nil, other.err
+			}
+		case <-q.Context().Done():
+			return nil, q.Context().Err()
+		}
+	}
+
+	r, err := next.RoundTrip(q)
+	if err != nil {
+		h.silent.Store(true)
+	}
+	return r, err
+}
+
+// connect sends q, and ends the attempt as soon as q has a connection.
+func (h *host) connect(next http.RoundTripper, q *http.Request, a *connectAttempt) (*http.Response, error) {
+	var once sync.Once
+	end := func(isConnected bool, err error) {
+		once.Do(func() {
+			a.err = err
+			h.silent.Store(!isConnected)
+			h.attempt.Store(nil)
+			close(a.done)
+		})
+	}
+
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { end(true, nil) }}
+	r, err := next.RoundTrip(q.WithContext(httptrace.WithClientTrace(q.Context(), trace)))
+	if q.Context().Err() == nil {
+		end(false, err)
+	}
+	end(false, nil)
+	return r, err
+}
