@@ -13,6 +13,7 @@
 //	go run ./bench/fleet -deploy
 //	go run ./bench/fleet -neighbor
 //	go run ./bench/fleet -sizes
+//	go run ./bench/fleet -storm -rounds 5
 //	go run ./bench/fleet -soak 30m
 package main
 
@@ -39,6 +40,8 @@ type bench struct {
 	pods, noisy                                          int
 	haproxy                                              string
 	issuerDelay                                          time.Duration
+
+	storm storm
 
 	settle   time.Duration // how long an election may take to show after a burst
 	noisyKey string        // type of the key that the noisy client signs with
@@ -73,6 +76,15 @@ func main() {
 	flag.StringVar(&b.haproxy, "haproxy", "haproxy", "HAProxy's program for -deploy; if empty, its row is left out")
 	flag.BoolVar(&b.neighbor, "neighbor", false, "measure a quiet client's latency alone and beside a noisy one")
 	flag.IntVar(&b.noisy, "noisy", 200, "concurrent RSA signatures of the noisy client in -neighbor")
+	flag.BoolVar(&b.storm.enabled, "storm", false, "measure the recovery from reconnect storms; needs root")
+	flag.StringVar(&b.storm.triggers, "storm-triggers", allTriggers, "what starts a storm")
+	flag.StringVar(&b.storm.language, "storm-language", "model", "kind of client: one of "+allLanguages)
+	flag.IntVar(&b.storm.clients, "storm-clients", 750, "clients, each with 8 threads")
+	flag.IntVar(&b.storm.rate, "storm-rate", 1050, "encryptions a second of all clients together")
+	flag.BoolVar(&b.storm.spread, "storm-spread", false, "let each client try the nodes in a random order")
+	flag.Float64Var(&b.storm.quota, "storm-quota", 0.1, "cores of each node")
+	flag.IntVar(&b.storm.observe, "storm-seconds", 20, "how long to go on after a trigger has ended")
+	flag.Float64Var(&b.storm.baoShare, "storm-bao-share", 0.3, "part of the rate that OpenBao gets")
 	flag.Parse()
 	lab.Main("fleet", "", b.run)
 }
@@ -90,15 +102,22 @@ func (b *bench) run(ctx context.Context, dir string) (err error) {
 	if err := checkNames(b.tokenType, "batch,service"); err != nil {
 		return err
 	}
-	modes := []bool{b.soak != 0, b.reconnect, b.sizes, b.deploy, b.neighbor}
+	s := b.storm
+	if err := errors.Join(checkNames(s.triggers, allTriggers), checkNames(s.language, allLanguages)); err != nil {
+		return err
+	}
+	if s.clients < 1 || s.rate < 100 || s.observe <= recoveryGoal {
+		return errors.New("a storm needs a client, a rate of at least 100, and more than 10 seconds")
+	}
+	modes := []bool{b.soak != 0, b.reconnect, b.sizes, b.deploy, b.neighbor, s.enabled}
 	if len(slices.DeleteFunc(modes, func(chosen bool) bool { return !chosen })) > 1 {
-		return errors.New("choose one of -soak, -reconnect, -sizes, -deploy and -neighbor")
+		return errors.New("choose one of -soak, -reconnect, -sizes, -deploy, -neighbor and -storm")
 	}
 
 	switch {
 	case b.deploy:
 		b.sessions = b.pods
-	case b.neighbor:
+	case b.neighbor, s.enabled:
 		b.roles = 2
 		b.sessions = 2
 	}
@@ -131,6 +150,8 @@ func (b *bench) run(ctx context.Context, dir string) (err error) {
 		return b.runDeploy(ctx)
 	case b.neighbor:
 		return b.runNeighbor(ctx)
+	case s.enabled:
+		return b.runStorm(ctx)
 	}
 	return b.compare(ctx)
 }
@@ -139,4 +160,5 @@ func (b *bench) stop() {
 	for _, stop := range b.stops {
 		stop()
 	}
+	b.stops = nil
 }

@@ -246,16 +246,21 @@ func (l *lockstep) login(ctx context.Context, i int, opts ...client.Option) (str
 
 // startBao starts a single node, so that its CPU time has no replication in it.
 func (b *bench) startBao(ctx context.Context) (*fleet, error) {
-	bao := &lab.Bao{Program: b.bao, Dir: b.dir, BasePort: b.basePort, Nodes: 1, TLS: &b.cert}
+	f, _, err := b.startBaoNodes(ctx, 1)
+	return f, err
+}
+
+func (b *bench) startBaoNodes(ctx context.Context, count int) (*fleet, *lab.Bao, error) {
+	bao := &lab.Bao{Program: b.bao, Dir: b.dir, BasePort: b.basePort, Nodes: count, TLS: &b.cert}
 	b.stops = append(b.stops, bao.Close)
 	if err := bao.Start(ctx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	f := b.newFleet(1)
 	f.admin, f.vaultURL, f.pid = bao.API, bao.URL, bao.PIDs[0]
 	// Prometheus metrics would make each request slower. The heap profile ends with the same counters.
 	f.metricsURL, f.collections, f.allocated = bao.URL+"/v1/sys/pprof/heap?debug=1", "# NumGC =", "# TotalAlloc ="
-	return f, f.populate(ctx,
+	return f, bao, f.populate(ctx,
 		step{1, func(int) error { return bao.Call(ctx, "/v1/sys/mounts/transit", `{"type":"transit"}`, nil) }},
 		step{len(f.keys), func(i int) error { return bao.Call(ctx, "/v1/transit/keys/"+f.name(i), "{}", nil) }},
 		step{f.roles, func(i int) error {

@@ -63,7 +63,10 @@ listener "tcp" {
 }
 storage "raft" {
   path = %[5]q
-  retry_join { leader_api_addr = %[6]q }
+  retry_join {
+    leader_api_addr = %[6]q
+    leader_ca_cert  = %[8]q
+  }
 }
 audit "file" "trail" {
   options { file_path = %[7]q }
@@ -74,7 +77,7 @@ audit "file" "trail" {
 type Bao struct {
 	Program, Dir    string
 	BasePort, Nodes int          // It uses up to 20 ports.
-	TLS             *Certificate // only for a single node; nil for plain HTTP
+	TLS             *Certificate // nil for plain HTTP
 
 	API       // the active node with the root token, after Start
 	PIDs      []int
@@ -84,7 +87,9 @@ type Bao struct {
 // Start runs the nodes and waits until they accept secrets. Call Close even if it fails.
 func (b *Bao) Start(ctx context.Context) error {
 	scheme, listener, client := "http", "tls_disable = true", http.DefaultClient
+	ca := ""
 	if b.TLS != nil {
+		ca = b.TLS.CA
 		scheme, client = "https", b.TLS.HTTPClient(64)
 		listener = fmt.Sprintf("tls_cert_file = %q\ntls_key_file = %q", b.TLS.CertFile, b.TLS.KeyFile)
 	}
@@ -98,7 +103,7 @@ func (b *Bao) Start(ctx context.Context) error {
 			return err
 		}
 		config := fmt.Appendf(nil, baoConfig, scheme, b.BasePort+i, b.BasePort+10+i, listener, dir, b.URL,
-			filepath.Join(b.Dir, "bao.audit"))
+			filepath.Join(b.Dir, "bao.audit"), ca)
 		if err := os.WriteFile(dir+".hcl", config, 0o600); err != nil {
 			return err
 		}

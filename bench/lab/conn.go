@@ -99,7 +99,12 @@ func Dial(address string) (*Conn, error) { return DialTLS(address, nil) }
 
 // DialTLS connects to a host:port over TLS, or without TLS if config is nil.
 func DialTLS(address string, config *tls.Config) (*Conn, error) {
-	dialer := &net.Dialer{Timeout: dialTimeout}
+	return DialWithin(dialTimeout, address, config)
+}
+
+// DialWithin is DialTLS with another time limit.
+func DialWithin(limit time.Duration, address string, config *tls.Config) (*Conn, error) {
+	dialer := &net.Dialer{Timeout: limit}
 	dial := dialer.Dial
 	if config != nil {
 		dial = (&tls.Dialer{NetDialer: dialer, Config: config}).Dial
