@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -61,7 +60,7 @@ func memberListensOn(ctx context.Context, c *config.Node, m cluster.Member, at n
 
 // resolvesTo reports whether host resolves to the given address. All loopback addresses count as equal.
 func resolvesTo(ctx context.Context, host string, to netip.Addr) bool {
-	all, _ := dial.Lookup(ctx, host)
+	all, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	return slices.ContainsFunc(all, func(a netip.Addr) bool { return a.Unmap() == to || a.IsLoopback() && to.IsLoopback() })
 }
 

@@ -23,7 +23,7 @@ func (t *Transport) connect(ctx context.Context, addr string) (net.Conn, error) 
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// probing marks the context of a probe. A probe must report a DNS fault, because a restart forgets the IP addresses.
+// probing marks the context of a probe. It gets no fallback, because a restart would forget that address.
 type probing struct{}
 
 // noteVerified remembers where the peer at addr has passed the certificate check.

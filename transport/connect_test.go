@@ -1,13 +1,18 @@
 package transport
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/internal/testutil/fakedns"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 func TestPeerIsFoundWhileDNSIsDown(t *testing.T) {
@@ -35,6 +40,15 @@ func TestPeerIsFoundWhileDNSIsDown(t *testing.T) {
 		{"no response", hangs, true, false},
 	} {
 		answer.Store(row.answer)
+		if row.name != "no response" { // On a busy machine, a lookup can be slow enough to return the previous answer.
+			wait.For(t, 10*time.Second, "the new answer", func() error {
+				if got, _ := dial.Lookup(t.Context(), "b.test"); !slices.Equal(got, row.answer()) {
+					return fmt.Errorf("got %v", got)
+				}
+				return nil
+			})
+		}
+
 		s, err := a.dial(timeoutContext(t), "b", addr, ChannelRaft)
 		if (err == nil) != row.dialed {
 			t.Fatalf("%s: got %v, want a stream: %t", row.name, err, row.dialed)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 const (
 	renewalInterval = time.Second
 	renewalWait     = 200 * time.Millisecond // A hung file system must not stop calls.
+	maxPEMBytes     = 1 << 20
 )
 
 // RenewedCertificate returns a function for [Config.Certificate]. The function returns first, which the caller has
@@ -82,11 +84,19 @@ type watchedFile struct {
 
 // read returns nil if the file is unreadable, or may no longer be trusted.
 func (f watchedFile) read() []byte {
-	info, err := os.Stat(f.path)
-	if err != nil || !info.Mode().IsRegular() || ownerOf(info) != ownerOf(f.first) {
+	if info, err := os.Stat(f.path); err != nil || !info.Mode().IsRegular() { // Opening a pipe would block.
 		return nil
 	}
+	file, err := os.Open(f.path)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
 
-	content, _ := os.ReadFile(f.path)
+	info, err := file.Stat()
+	if err != nil || ownerOf(info) != ownerOf(f.first) {
+		return nil
+	}
+	content, _ := io.ReadAll(io.LimitReader(file, maxPEMBytes))
 	return bytes.TrimPrefix(content, []byte("\ufeff")) // Some editors add a byte order mark.
 }

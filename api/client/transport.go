@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
@@ -10,6 +11,11 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/dial"
+)
+
+const (
+	dialTimeout      = 3 * time.Second
+	handshakeTimeout = 5 * time.Second
 )
 
 // transport is the http.RoundTripper of a client without Config.HTTP.
@@ -44,9 +50,9 @@ func (t *transport) newPool(certificate *tls.Certificate) *pool {
 
 	return &pool{certificate: certificate, Transport: &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         dial.Dialer{Dialer: net.Dialer{Timeout: 3 * time.Second}}.DialContext,
+		DialContext:         dial.Dialer{Dialer: net.Dialer{Timeout: dialTimeout}}.DialContext,
 		TLSClientConfig:     conf,
-		TLSHandshakeTimeout: 5 * time.Second,
+		TLSHandshakeTimeout: handshakeTimeout,
 		MaxIdleConnsPerHost: 256,
 		IdleConnTimeout:     90 * time.Second,
 		ForceAttemptHTTP2:   true,
@@ -126,7 +132,7 @@ func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Respons
 	return r, err
 }
 
-// connect sends q, and ends the attempt as soon as q has a connection.
+// connect sends q, and ends the attempt as soon as q has a connection or its dial has ended.
 func (h *host) connect(next http.RoundTripper, q *http.Request, a *connectAttempt) (*http.Response, error) {
 	var once sync.Once
 	end := func(isConnected bool, err error) {
@@ -138,11 +144,26 @@ func (h *host) connect(next http.RoundTripper, q *http.Request, a *connectAttemp
 		})
 	}
 
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { end(true, nil) }}
+	var hasDialed atomic.Bool
+	dialing, dialEnded := context.WithTimeout(context.Background(), dialTimeout+handshakeTimeout)
+	trace := &httptrace.ClientTrace{
+		GotConn:          func(httptrace.GotConnInfo) { end(true, nil) },
+		ConnectStart:     func(_, _ string) { hasDialed.Store(true) },
+		TLSHandshakeDone: func(tls.ConnectionState, error) { dialEnded() },
+		ConnectDone: func(_, _ string, err error) {
+			if err != nil || q.URL.Scheme == "http" {
+				dialEnded()
+			}
+		},
+	}
+
 	r, err := next.RoundTrip(q.WithContext(httptrace.WithClientTrace(q.Context(), trace)))
 	if q.Context().Err() == nil {
 		end(false, err)
 	}
-	end(false, nil)
+	if q.Context().Err() == nil || !hasDialed.Load() {
+		dialEnded()
+	}
+	context.AfterFunc(dialing, func() { end(false, nil) }) // net/http goes on dialing for a caller that gave up.
 	return r, err
 }

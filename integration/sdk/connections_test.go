@@ -24,7 +24,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// With this variable, a driver resolves slow.test to the loopback address in that many milliseconds.
+// With this variable, a driver resolves slow.test to the loopback address in that many milliseconds. A
+// lookup of hung.test never ends.
 const slowLookups = "SLOW_LOOKUP_MS"
 
 var accessKey = []string{"LOCKSTEP_ACCESS_KEY_ID=id", "LOCKSTEP_SECRET_ACCESS_KEY=s"}
@@ -123,6 +124,20 @@ func TestSlowLookupsOnlyDelay(t *testing.T) {
 	})
 }
 
+// Python cannot limit a lookup.
+func TestHungLookupDoesNotDelayTheNextNode(t *testing.T) {
+	t.Parallel()
+	inEach(t, []string{"go", "javascript"}, func(t *testing.T, language string) {
+		addr := strings.Replace(newScript(t, 2).addr, "127.0.0.1", "hung.test", 1)
+		d := startDriver(t, language, append([]string{addr, slowLookups + "=0"}, accessKey...)...)
+		began := time.Now()
+		d.want("", encrypt())
+		if took := time.Since(began); took > 9*time.Second {
+			t.Errorf("the call took %s", took)
+		}
+	})
+}
+
 func TestRenewedClientCertificate(t *testing.T) {
 	t.Parallel()
 	ca, err := transport.NewCA("clients", transport.Validity{})
@@ -165,6 +180,7 @@ func TestRenewedClientCertificate(t *testing.T) {
 		}
 
 		check(t, shows("old"))
+		check(t, os.Remove(strings.TrimPrefix(env[1], "LOCKSTEP_CACERT="))) // It is read only once.
 		write(cert, renewed.CertPEM)
 		keeps("with the old key")
 		write(cert, slices.Concat(renewed.CertPEM, ca.CertPEM()[:200]))

@@ -178,6 +178,7 @@ func inEach(t *testing.T, languages []string, test func(t *testing.T, language s
 
 func driveGo() error {
 	if ms, err := strconv.Atoi(os.Getenv(slowLookups)); err == nil {
+		fakedns.Set("hung.test", func() []netip.Addr { select {} })
 		fakedns.Set("slow.test", func() []netip.Addr {
 			<-time.After(time.Duration(ms) * time.Millisecond)
 			return []netip.Addr{netip.MustParseAddr("127.0.0.1")}

@@ -6,7 +6,6 @@
 package dial
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -62,18 +61,20 @@ func (d Dialer) DialTLS(ctx context.Context, address string, conf *tls.Config) (
 	return conn, nil
 }
 
-// race returns the first connection that is made to any of the addresses, or the first error.
+// race returns the first connection that is made to any of the addresses, or the error of the first address.
 func (d Dialer) race(ctx context.Context, network string, addrs []netip.Addr, port string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	returned := make(chan struct{})
 	defer close(returned)
 
-	conns, errs := make(chan net.Conn), make(chan error, len(addrs))
-	try := func(a netip.Addr) {
-		conn, err := d.Dialer.DialContext(ctx, network, net.JoinHostPort(a.String(), port))
+	conns, failures := make(chan net.Conn), make(chan struct{}, len(addrs))
+	errs := make([]error, len(addrs))
+	try := func(i int) {
+		conn, err := d.Dialer.DialContext(ctx, network, net.JoinHostPort(addrs[i].String(), port))
 		if err != nil {
-			errs <- err
+			errs[i] = err
+			failures <- struct{}{}
 			return
 		}
 		select {
@@ -83,20 +84,18 @@ func (d Dialer) race(ctx context.Context, network string, addrs []netip.Addr, po
 		}
 	}
 
-	var first error
 	for started, failed := 0, 0; failed < len(addrs); {
 		if started < len(addrs) {
-			go try(addrs[started])
+			go try(started)
 			started++
 		}
 		select {
 		case conn := <-conns:
 			return conn, nil
-		case err := <-errs:
-			first = cmp.Or(first, err)
+		case <-failures:
 			failed++
 		case <-time.After(stagger):
 		}
 	}
-	return nil, first
+	return nil, errs[0]
 }

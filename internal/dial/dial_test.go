@@ -116,7 +116,7 @@ func TestDeadAddresses(t *testing.T) {
 	}
 	conn.Close()
 
-	answers <- []netip.Addr{other}
+	answers <- []netip.Addr{other, netip.MustParseAddr("127.0.0.3")} // The second refuses at once.
 	if _, err := d.DialContext(t.Context(), "tcp", address); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want a timeout", err)
 	}

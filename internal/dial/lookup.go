@@ -12,8 +12,8 @@ import (
 const (
 	lookupTimeout = 30 * time.Second
 	patience      = 500 * time.Millisecond // how long a lookup may take before the previous answer is used
-	keepFor       = time.Hour
-	maxHosts      = 1024 // Tenants choose some of the names.
+	keepFor       = 5 * time.Minute        // a common TTL
+	maxHosts      = 1024                   // Tenants choose some of the names.
 )
 
 // lookup is a query for one host. Its other fields are valid once done is closed.
@@ -79,9 +79,11 @@ func start(host string) (_ *lookup, previous []netip.Addr) {
 func (l *lookup) run(host string) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	l.addrs, l.err = net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	for i, a := range l.addrs {
-		l.addrs[i] = a.Unmap()
+	found, err := net.DefaultResolver.LookupIPAddr(ctx, host) // LookupNetIP would drop IPv6 zones.
+	l.err = err
+	for _, a := range found {
+		ip, _ := netip.AddrFromSlice(a.IP)
+		l.addrs = append(l.addrs, ip.Unmap().WithZone(a.Zone))
 	}
 
 	mu.Lock()

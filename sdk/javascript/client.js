@@ -324,6 +324,7 @@ export class Client {
         const node = untried.reduce((best, other) => other.rank() < best.rank() ? other : best);
         let error;
         try {
+          request.isLastNode = untried.length === 1;
           return await node.attempt(request);
         } catch (caught) {
           if (!(caught instanceof LockstepError)) throw caught;
@@ -404,6 +405,7 @@ export class Client {
 
 class Request {
   inFlight = false; // The running attempt has sent the request.
+  isLastNode = false; // The round has no other node to try.
   inDoubt = false; // An earlier attempt may have applied the write.
   /** @type {number | undefined} */
   firstTurnAt; // The time for retries starts here, because a backlog can take longer than that.
@@ -436,11 +438,12 @@ class Node {
   silent = ""; // If it last failed without a response, this says how.
   quick = new Queue();
   slow = new Queue(); // Writes that wait for a leader must not hold up decryption.
-  struggles = false; // An attempt to connect has failed, and none has been quick since.
+  struggles = false; // An attempt to connect has failed, and no handshake has been quick since.
   /** @type {Promise<void> | undefined} */
   connecting; // the one attempt to connect while the node struggles
   /** @type {Function[]} */
   awaitingLookup = [];
+  resolvesSlowly = false; // The latest lookup was slow, but succeeded.
 
   /** @param {string} addr @param {number} index @param {TLS} tls */
   constructor(addr, index, tls) {
@@ -465,7 +468,11 @@ class Node {
     /** @type {import("node:net").LookupFunction} */
     const lookup = (host, options, callback) => { // Connections share a lookup, because only two run at a time.
       if (this.awaitingLookup.push(callback) > 1) return;
-      dns.lookup(host, options, (...answer) => this.awaitingLookup.splice(0).forEach((each) => each(...answer)));
+      const began = performance.now();
+      dns.lookup(host, options, (error, ...answer) => {
+        this.resolvesSlowly = !error && performance.now() - began > 250;
+        for (const each of this.awaitingLookup.splice(0)) each(error, ...answer);
+      });
     };
 
     // Idle connections end after a minute, because firewalls drop old ones silently.
@@ -523,7 +530,7 @@ class Node {
       /** @type {NodeJS.Timeout | undefined} */
       let timer;
       let ended = false;
-      const connected = outgoing.reusedSocket ? () => {} : this.beginConnecting(request.connectTimeoutMs);
+      const connected = outgoing.reusedSocket ? () => {} : this.beginConnecting(outgoing, request.connectTimeoutMs);
       const fail = (/** @type {NodeJS.ErrnoException} */ cause) => {
         if (ended) return;
         ended = true;
@@ -549,7 +556,10 @@ class Node {
       outgoing.on("error", fail).on("socket", (socket) => {
         socket.unref();
         if (outgoing.reusedSocket) return send();
-        limitTo(isIP(host) ? request.connectTimeoutMs : LONGEST_LOOKUP);
+
+        // A name that never resolves must not delay the next node.
+        const awaitsLookup = !isIP(host) && (request.isLastNode || this.resolvesSlowly);
+        limitTo(awaitsLookup ? LONGEST_LOOKUP : request.connectTimeoutMs);
         socket.once("lookup", () => ended || limitTo(request.connectTimeoutMs));
         socket.once(transport === https ? "secureConnect" : "connect", send);
       }).on("response", (incoming) => {
@@ -572,19 +582,18 @@ class Node {
 
   /**
    * While the node struggles, other attempts wait for this one. More handshakes would keep it overloaded.
-   * @type {(limitMs: number) => (succeeded: boolean) => void}
+   * @type {(outgoing: http.ClientRequest, limitMs: number) => (succeeded: boolean) => void}
    */
-  beginConnecting(limitMs) {
-    const began = performance.now();
+  beginConnecting(outgoing, limitMs) {
+    let began = Infinity; // of the TLS handshake
+    outgoing.once("socket", (socket) => socket.prependOnceListener("connect", () => began = performance.now()));
     let release = () => {};
     const own = this.struggles && (this.connecting = new Promise((resolve) => release = resolve));
     let ended = false;
     return (succeeded) => {
       if (ended) return;
       ended = true;
-      const took = performance.now() - began;
-      const wasSlow = took > limitMs / 2 && took < 2 * limitMs; // Only a name lookup can take longer.
-      this.struggles = !succeeded || (this.struggles && wasSlow);
+      this.struggles = !succeeded || (this.struggles && performance.now() - began > limitMs / 2);
       if (own) this.connecting = undefined;
       release();
     };

@@ -11,6 +11,7 @@ if (process.env.SLOW_LOOKUP_MS) {
   const { lookup } = dns;
   let queue = Promise.resolve(); // Real lookups also wait for a thread.
   dns.lookup = (host, ...rest) => {
+    if (host === "hung.test") return;
     queue = queue.then(() => sleep(Number(process.env.SLOW_LOOKUP_MS))).then(() => lookup("127.0.0.1", ...rest));
   };
 }

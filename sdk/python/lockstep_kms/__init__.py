@@ -9,6 +9,7 @@ docs/integrations/rest.md has the settings and the retry rules.
 
 import base64
 import contextlib
+import copy
 import functools
 import http.client
 import json
@@ -467,7 +468,7 @@ class _Node:
         self.tls = tls if url.scheme == "https" else None
         self.idle: list[tuple[http.client.HTTPConnection, float]] = []
         self.failure = (False, -math.inf)  # whether the node last failed without a response, and when
-        self.struggles = False  # A dial has failed, and none has been quick since.
+        self.struggles = False  # A dial has failed, and no handshake has been quick since.
         self.dial_error: OSError | None = None  # the latest
         self.dial_lock = threading.Lock()
 
@@ -502,32 +503,37 @@ class _Node:
 
         if self.struggles:
             earlier = self.dial_error
-            if not self.dial_lock.acquire(timeout=timeout):
+            lock = self.dial_lock
+            if not lock.acquire(timeout=timeout):
                 raise TimeoutError("timed out")
             try:
                 if connection := self.reuse(context):
                     return connection
                 if self.dial_error and self.dial_error is not earlier:
-                    raise self.dial_error
+                    raise copy.copy(self.dial_error)
                 if self.struggles:
                     return self.dial(context, timeout)
             finally:
-                self.dial_lock.release()
+                lock.release()
         return self.dial(context, timeout)
 
     def dial(self, context: ssl.SSLContext | None, timeout: float) -> http.client.HTTPConnection:
-        connection = (http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=context) if context
-                      else http.client.HTTPConnection(self.host, self.port, timeout=timeout))
-        began = time.monotonic()
         try:
-            connection.connect()
+            sock = socket.create_connection((self.host, self.port), timeout)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            began = time.monotonic()
+            if context:
+                sock = context.wrap_socket(sock, server_hostname=self.host)
         except OSError as error:
-            self.dial_error = error
+            self.dial_error = copy.copy(error)  # The traceback would keep the request's plaintext.
             self.struggles = True
             raise
 
-        if not timeout / 2 < time.monotonic() - began < 2 * timeout:  # Only a name lookup can take longer.
+        if time.monotonic() - began < timeout / 2:
             self.struggles = False
+        connection = (http.client.HTTPSConnection(self.host, self.port, context=context) if context
+                      else http.client.HTTPConnection(self.host, self.port))
+        connection.sock = sock
         return connection
 
     def attempt(self, request: _Request) -> Any:
@@ -645,19 +651,23 @@ def _unknown(request: _Request, last: Error) -> Error:
 
 
 class _TLS:
-    """The TLS context, which is replaced when the client certificate is renewed."""
+    """The TLS context, which is replaced when the client certificate is renewed. The trusted CAs never change."""
 
     def __init__(self, cacert: _Path, cert: _Path, key: _Path) -> None:
-        self.paths = [os.path.abspath(path) if path else None for path in (cacert, cert, key)]
+        self.paths = [os.path.abspath(path or "") for path in (cert, key)]
         self.files = self.stat() if cert else None
         self.context = _tls_context(cacert, cert, key)
-        self.check_at = time.monotonic() + 1 if self.files else math.inf
+        self.cas = self.context.get_ca_certs(binary_form=True) if cacert and cert else []
+        if cacert and len(self.cas) != self.context.cert_store_stats()["x509"]:
+            self.files = None  # A new context would lack the trusted certificates that are not CAs.
+
+        self.checked_at = time.monotonic()  # when the latest check began
         self.lock = threading.Lock()
 
     def stat(self) -> tuple[list[int], list[object]] | None:
-        """Returns the files' owners and versions, or None unless all are regular files."""
+        """Returns the files' owners and versions, or None unless both are regular files."""
         try:
-            found = [os.stat(path) for path in self.paths if path]
+            found = [os.stat(path) for path in self.paths]
         except (OSError, ValueError):
             return None
         if not all(stat.S_ISREG(s.st_mode) for s in found):
@@ -665,26 +675,28 @@ class _TLS:
         return [s.st_uid for s in found], [(s.st_ino, s.st_size, s.st_mtime_ns, s.st_ctime_ns) for s in found]
 
     def current(self) -> ssl.SSLContext:
-        if time.monotonic() >= self.check_at and self.lock.acquire(timeout=0.2):  # A file system can hang.
+        """Waits only briefly for another thread's check, because a file system can hang."""
+        lock = self.lock
+        if self.files and lock.acquire(timeout=max(0, self.checked_at + 0.2 - time.monotonic())):
             try:
-                if time.monotonic() >= self.check_at:
+                if time.monotonic() - self.checked_at >= 1:
+                    self.checked_at = time.monotonic()
                     self.renew()
-                    self.check_at = time.monotonic() + 1
             finally:
-                self.lock.release()
+                lock.release()
         return self.context
 
     def renew(self) -> None:
         files = self.stat()
         if files and self.files and files[0] == self.files[0] and files != self.files:
             with contextlib.suppress(ValueError):  # The pair may be half written.
-                self.context = _tls_context(*self.paths)
+                self.context = _tls_context(None, self.paths[0], self.paths[1], b"".join(self.cas))
                 self.files = files
 
 
-def _tls_context(cacert: _Path, cert: _Path, key: _Path) -> ssl.SSLContext:
+def _tls_context(cacert: _Path, cert: _Path, key: _Path, cadata: bytes = b"") -> ssl.SSLContext:
     try:
-        context = ssl.create_default_context(cafile=cacert or None)
+        context = ssl.create_default_context(cafile=cacert or None, cadata=cadata or None)
     except OSError as error:
         raise ValueError(f"set LOCKSTEP_CACERT to the path of a readable PEM file: {error.strerror}") from None
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # An intermediate CA can be the trust anchor.
