@@ -28,6 +28,9 @@ const (
 	retryWindow      = 10 * time.Minute       // how long the cluster remembers an idempotency key
 )
 
+// balancedAttempts outlasts the few seconds in which a load balancer notices that a node cannot serve.
+const balancedAttempts = 5
+
 // retryPolicy says when a request may be sent again.
 type retryPolicy int
 
@@ -283,7 +286,12 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask askFunc
 				c.routing.preferred.CompareAndSwap(preferred, int32(n.index)) // A probe may have changed it since.
 			}
 			c.routing.readmit(n)
+			c.routing.hasServed.Store(true)
 			return nil
+		}
+		if code := kms.CodeOf(err); c.mayBeBalanced && t.bySite && c.routing.hasServed.Load() &&
+			(code == kms.CodeSealed || code == kms.CodeNoLease) {
+			attempts = balancedAttempts
 		}
 		if ranked {
 			c.ranking.noteFailure(n, err)

@@ -84,7 +84,8 @@ type Config struct {
 	HTTP    *http.Client  // nil means a default client that uses TLS
 	Timeout time.Duration // Timeout limits one attempt. The default is 15 s. The limit given to WaitAll is added to it.
 	// Attempts is the total number of attempts over all addresses; 1 disables retries. The default is two per address.
-	// Requests that are sent beside a slow attempt do not use up attempts.
+	// Requests that are sent beside a slow attempt do not use up attempts. If a single address has served before, and
+	// is now sealed or without a lease, the default is five, because a load balancer may yet choose another node.
 	Attempts  int
 	UserAgent string
 	// Site is the site at which the program runs. The client then prefers that site's nodes among Addrs. It learns the
@@ -137,6 +138,8 @@ type Client struct {
 	routes  map[string][]wire.Route // by name
 	ranking *ranking                // nil without Config.Site, or with a single address
 	seen    *sightings
+	// mayBeBalanced is set for a single address and the default of Config.Attempts.
+	mayBeBalanced bool
 
 	// authorization returns the header of the access key or token. As a function, it hides them from fmt even where
 	// Format is not called, as in an unexported field.
@@ -244,6 +247,7 @@ func New(c Config) (*Client, error) {
 	}
 	if cl.cfg.Attempts <= 0 {
 		cl.cfg.Attempts = 2 * len(cl.nodes)
+		cl.mayBeBalanced = len(cl.nodes) == 1
 	}
 	if cl.cfg.UserAgent == "" {
 		cl.cfg.UserAgent = "lockstep-client"

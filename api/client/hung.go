@@ -49,6 +49,7 @@ func isSlowByNature(op *kms.Operation, request any) bool {
 // routing is what calls have taught a client about its nodes.
 type routing struct {
 	preferred atomic.Int32 // index of the node that calls try first
+	hasServed atomic.Bool  // A call has succeeded.
 
 	mu      sync.Mutex
 	avoided map[*node]avoidance // guarded by mu

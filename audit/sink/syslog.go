@@ -280,7 +280,7 @@ func (s *SyslogSink) dial() (net.Conn, error) {
 	if s.options.Dial != nil {
 		return s.options.Dial()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.options.Timeout)
+	ctx, cancel := dial.WithTimeout(context.Background(), s.options.Timeout)
 	defer cancel()
 	if s.url.Kind == SyslogUDP {
 		return dial.Dialer{}.DialContext(ctx, "udp", s.url.Addr)

@@ -1,7 +1,10 @@
 package sdk
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -120,7 +123,7 @@ func TestSlowLookupsOnlyDelay(t *testing.T) {
 	inEach(t, languages, func(t *testing.T, language string) {
 		addr := strings.Replace(newScript(t, 1).addr, "127.0.0.1", "slow.test", 1)
 		d := startDriver(t, language, append([]string{addr, slowLookups + "=3500"}, accessKey...)...)
-		d.want("", slices.Repeat([]order{encrypt()}, 10)...)
+		d.want("", append(slices.Repeat([]order{encrypt()}, 10), to("Seal", "", map[string]any{}))...)
 	})
 }
 
@@ -148,6 +151,12 @@ func TestRenewedClientCertificate(t *testing.T) {
 		return pair
 	}
 	old, renewed := issue("old"), issue("renewed")
+	public, private, err := ed25519.GenerateKey(nil)
+	check(t, err)
+	template := &x509.Certificate{DNSNames: []string{"other"}}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	check(t, err)
+	otherType := transport.CertPEM(&x509.Certificate{Raw: der})
 
 	inEach(t, languages, func(t *testing.T, language string) {
 		var shown atomic.Value
@@ -180,6 +189,8 @@ func TestRenewedClientCertificate(t *testing.T) {
 		}
 
 		check(t, shows("old"))
+		write(cert, otherType)
+		keeps("with a certificate for another type of key")
 		check(t, os.Remove(strings.TrimPrefix(env[1], "LOCKSTEP_CACERT="))) // It is read only once.
 		write(cert, renewed.CertPEM)
 		keeps("with the old key")
@@ -220,6 +231,20 @@ func balance(t *testing.T, current *atomic.Pointer[testcluster.Node]) string {
 		}
 	}()
 	return "https://" + l.Addr().String()
+}
+
+func TestOneAddressOutlastsASlowBalancer(t *testing.T) {
+	t.Parallel()
+	inEach(t, languages, func(t *testing.T, language string) {
+		s := newScript(t, 1)
+		d := s.withAccessKey(t, language)
+		d.want("", encrypt())
+
+		sealed := refusal(503, kms.CodeSealed, "")
+		if r, _ := s.play(d, encrypt(), sealed, refusal(503, kms.CodeNoLease, ""), sealed); r.Code != "" {
+			t.Error(r.Message)
+		}
+	})
 }
 
 func TestOneAddressLeavesASealedNode(t *testing.T) {

@@ -6,9 +6,6 @@ import (
 	"time"
 )
 
-// maxPause allows for two lookups whose first name server is down.
-const maxPause = 12 * time.Second
-
 // limit is a context with a timer that stands still during lookups.
 type limit struct {
 	context.Context // for its values
@@ -25,10 +22,10 @@ type limit struct {
 
 type limitKey struct{}
 
-// WithTimeout is like context.WithTimeout, but up to maxPause of this package's lookups does not count. A lookup
+// WithTimeout is like context.WithTimeout, but up to maxWait of this package's lookups does not count. A lookup
 // postpones the context's deadline, and with it any later one of a derived context.
 func WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	capped, cancel := context.WithTimeout(ctx, timeout+maxPause)
+	capped, cancel := context.WithTimeout(ctx, timeout+maxWait)
 	ended, end := context.WithCancelCause(capped)
 	l := &limit{Context: context.WithoutCancel(ctx), ended: ended, left: timeout, since: time.Now(),
 		timer: time.AfterFunc(timeout, func() { end(context.DeadlineExceeded) })}

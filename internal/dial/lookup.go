@@ -11,6 +11,7 @@ import (
 
 const (
 	lookupTimeout = 30 * time.Second
+	maxWait       = 12 * time.Second       // for a lookup; enough if two of three name servers are down
 	patience      = 500 * time.Millisecond // how long a lookup may take before the previous answer is used
 	keepFor       = 5 * time.Minute        // a common TTL
 	maxHosts      = 1024                   // Tenants choose some of the names.
@@ -54,6 +55,11 @@ func lookUp(ctx context.Context, host string, fallback netip.Addr) ([]netip.Addr
 		return slices.Clone(l.addrs), l.err
 	case <-impatient:
 		return known, nil
+	case <-time.After(maxWait - time.Since(l.began)):
+		if known != nil { // Both timers may have expired.
+			return known, nil
+		}
+		return nil, &net.DNSError{Name: host, Err: "the name servers are not responding", IsTimeout: true}
 	case <-ctx.Done():
 		err := ctx.Err()
 		return nil, &net.DNSError{Name: host, Err: err.Error(), UnwrapErr: err,

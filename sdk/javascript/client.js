@@ -1,6 +1,6 @@
 // A client of Lockstep's REST API that fails over between nodes. types.d.ts describes its methods, and
 // docs/integrations/rest.md has the settings and the retry rules.
-import { randomInt, randomUUID, X509Certificate } from "node:crypto";
+import { createPrivateKey, randomInt, randomUUID, X509Certificate } from "node:crypto";
 import dns from "node:dns";
 import { setMaxListeners } from "node:events";
 import { createReadStream, readFileSync, statSync } from "node:fs";
@@ -51,7 +51,7 @@ const MAY_HAVE_APPLIED = ["outcome_unknown", "audit_blocked", "internal"];
 const NOT_APPLIED = ["invalid_state", "already_exists", "idempotency_mismatch", "validation", "too_large"];
 const LONGEST_CALL = 300_000; // The cluster remembers an idempotency key for longer.
 const AVOID_FOR = 300_000; // After this time, a node that failed regains its place in the list.
-const LONGEST_LOOKUP = 30_000;
+const LONGEST_LOOKUP = 12_000; // enough if two of three name servers are down
 const MAX_RESPONSE = 16 << 20;
 const MAX_BATCH_BYTES = 60 << 10; // A node serves fewer requests at a time if they exceed 64 KiB.
 
@@ -762,7 +762,10 @@ class TLS {
         const info = await stat(path);
         return info.isFile() && info.uid === owner ? readFile(path) : Buffer.alloc(0);
       }));
-      if (pair.every(({ length }) => length) && !this.#cert?.equals(pair[0])) this.context = this.#newContext(pair);
+      // createSecureContext would accept a key of another type.
+      if (!this.#cert?.equals(pair[0]) && new X509Certificate(pair[0]).checkPrivateKey(createPrivateKey(pair[1]))) {
+        this.context = this.#newContext(pair);
+      }
     } catch {
       // The pair may be half written.
     }

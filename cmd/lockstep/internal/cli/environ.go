@@ -9,7 +9,7 @@ import (
 
 // publicVariables are the only LOCKSTEP_* variables that other programs inherit, so a new one is withheld by default.
 var publicVariables = []string{"LOCKSTEP_ADDR", "LOCKSTEP_CACERT", "LOCKSTEP_REGION", "LOCKSTEP_SITE",
-	"LOCKSTEP_ACCOUNT"}
+	"LOCKSTEP_ACCOUNT", "LOCKSTEP_SPREAD"}
 
 // identityVariables select the caller's identity. Key shares and the init token are not among them.
 var identityVariables = []string{idVariable, secretVariable, tokenVariable, certVariable, keyVariable, roleVariable,

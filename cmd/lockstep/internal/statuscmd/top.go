@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 )
 
 const (
@@ -97,7 +98,7 @@ func (c *commands) watch(ctx context.Context, interval time.Duration, once bool)
 
 // read fetches the metrics of one address. The timeout keeps a slow node from delaying the table.
 func (c *commands) read(ctx context.Context, to *client.Client, addr string, timeout time.Duration) reading {
-	asked, cancel := context.WithTimeout(ctx, timeout)
+	asked, cancel := dial.WithTimeout(ctx, timeout)
 	defer cancel()
 	s, err := c.fetchMetrics(asked, to)
 	if err != nil && asked.Err() != nil {
