@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -24,7 +25,9 @@ const (
 	goodTime     = time.Second
 	recoveryGoal = 10 // seconds
 
-	warmUp = 8 // seconds, in whose first half the load rises
+	// The load rises for rampUp seconds. A faster start would be a storm itself.
+	rampUp = 10
+	warmUp = rampUp + 5
 )
 
 // storm holds the flags of -storm.
@@ -174,7 +177,7 @@ func (s *storm) play(ctx context.Context, t *stormTarget, g trigger, c callers) 
 	var calls sync.WaitGroup
 	began := time.Now()
 	for second := range shares {
-		rate := t.rate * min(1, float64(second+1)/(warmUp/2))
+		rate := t.rate * min(1, math.Pow(float64(second+1)/rampUp, 2))
 		if second >= warmUp && second < warmUp+g.seconds {
 			rate *= g.load
 		}
