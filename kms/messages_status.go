@@ -64,6 +64,16 @@ type (
 		Certificates []NodeCertificate `json:"certificates,omitempty"` // the certificates that the node uses
 		// Connections describes the node's client connections. It is absent before release 6.
 		Connections *ConnectionUsage `json:"connections,omitempty"`
+		// FailedHandshakes has the latest sources of failed TLS handshakes since the node started, oldest first.
+		FailedHandshakes []FailedHandshake `json:"failed_handshakes,omitempty"`
+	}
+
+	// FailedHandshake describes the failed TLS handshakes of one address, on one port and for one reason.
+	FailedHandshake struct {
+		Source string    `json:"source"` // the client's IP address
+		Port   int       `json:"port"`   // the node's port
+		Reason string    `json:"reason"` // "certificate", "not_tls", "protocol", "closed" or "timeout"
+		Last   time.Time `json:"last"`   // the time of the latest failure
 	}
 
 	// ConnectionUsage describes the client connections of a node, on all ports.
@@ -98,3 +108,21 @@ type (
 		P99Seconds float64   `json:"p99_seconds"` // the 99th percentile of the latency
 	}
 )
+
+// The reasons of a FailedHandshake.
+const (
+	HandshakeCertificate = "certificate"
+	HandshakeNotTLS      = "not_tls"
+	HandshakeProtocol    = "protocol"
+	HandshakeClosed      = "closed"
+	HandshakeTimeout     = "timeout"
+)
+
+// HandshakeReasons explains each reason of a FailedHandshake.
+var HandshakeReasons = map[string]string{
+	HandshakeCertificate: "the client rejected the node's certificate; check the client's CA file and host name",
+	HandshakeNotTLS:      "the client does not use TLS; check that its address begins with https://",
+	HandshakeProtocol:    "the client's TLS version, ciphers or certificate are not accepted",
+	HandshakeClosed:      "the client hung up; it may not accept the node's certificate",
+	HandshakeTimeout:     "the client did not finish in time; check the network's MTU",
+}

@@ -89,6 +89,7 @@ func (n *node) metricsState() metrics.State {
 	if n.doors != nil {
 		s.Memory.Shed += n.doors.Shed()
 		s.Connections = n.doors.Connections()
+		s.FailedHandshakes, _ = n.doors.FailedHandshakes()
 	}
 	n.addKeyMetrics(&s)
 	s.OpenItems = n.countOpenItems()

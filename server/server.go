@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
@@ -140,6 +141,10 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	}
 	watch := status.NewWatch(n.healthForOperators, n.metrics.Gather, time.Now)
 	watch.Limits = n.limitUsage
+	watch.FailedHandshakes = func() []kms.FailedHandshake {
+		_, latest := n.doors.FailedHandshakes()
+		return latest
+	}
 	s.openCeremonies()
 	svc, err := s.newService(hooks, auditLog, unsealing, watch)
 	if err != nil {

@@ -55,7 +55,7 @@ func (d *Door) Serve(ctx context.Context, l net.Listener, serve func(*Conn)) {
 			continue
 		}
 		all.Go(func() {
-			defer d.conns.Remove(conn)
+			defer d.conns.Closed(conn)
 			defer conn.Close()
 			d.serveConn(ctx, c, serve)
 		})

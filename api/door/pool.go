@@ -17,6 +17,11 @@ const DefaultMaxConnections = 65536
 // Connections returns the figures of the client connections on all ports.
 func (d *Door) Connections() connlimit.Stats { return d.conns.Stats() }
 
+// FailedHandshakes returns the number of failed TLS handshakes for each reason, and their latest sources.
+func (d *Door) FailedHandshakes() (map[string]uint64, []kms.FailedHandshake) {
+	return d.conns.FailedHandshakes()
+}
+
 // Metered makes the connections of l count by the size of their requests.
 func (d *Door) Metered(l net.Listener) net.Listener { return d.conns.Metered(l) }
 
@@ -59,7 +64,9 @@ func (d *Door) track(conn net.Conn, state http.ConnState) {
 		d.conns.Receiving(conn)
 	case http.StateIdle:
 		d.conns.Idle(conn)
-	case http.StateClosed, http.StateHijacked:
+	case http.StateClosed:
+		d.conns.Closed(conn)
+	case http.StateHijacked:
 		d.conns.Remove(conn)
 	}
 }

@@ -21,6 +21,8 @@ import (
 type Watch struct {
 	// Limits measures the limits on this node. It is optional, and must be set before the first use.
 	Limits func() []kms.LimitUsage
+	// FailedHandshakes returns their latest sources on this node. It is optional too.
+	FailedHandshakes func() []kms.FailedHandshake
 
 	health func() wire.HealthAnswer
 	gather func() []*dto.MetricFamily
@@ -41,6 +43,8 @@ type nodeReport struct {
 	Health  wire.HealthAnswer     `cbor:"1,keyasint"`
 	Metrics []byte                `cbor:"2,keyasint"` // the metrics that Judge needs, in the Prometheus text format
 	Minutes map[int64]*callCounts `cbor:"3,keyasint"`
+
+	FailedHandshakes []kms.FailedHandshake `cbor:"4,keyasint,omitempty"`
 }
 
 var reportedCounters = []string{"lockstep_audit_missed_records_total", "lockstep_connections_evicted_total",
@@ -59,8 +63,15 @@ func (w *Watch) Report() ([]byte, error) {
 			}
 		}
 	}
-	return cbor.Marshal(nodeReport{w.health(), text.Bytes(), w.minutes})
+	report := nodeReport{Health: w.health(), Metrics: text.Bytes(), Minutes: w.minutes}
+	if w.FailedHandshakes != nil {
+		report.FailedHandshakes = w.FailedHandshakes()
+	}
+	return reportEncoding.Marshal(report)
 }
+
+// reportEncoding keeps fractions of a second. Its options are valid, so there is no error.
+var reportEncoding, _ = cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode()
 
 // Judge evaluates the status of the cluster from the members' encoded reports. For a member without a readable report,
 // it uses the entry in members, which holds what the leader knows about that member.
@@ -104,8 +115,9 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 	}
 	r.Judge(now)
 	r.judgePeers(members) // This node gets no report from a member that it cannot reach.
-	for _, m := range members {
+	for i, m := range members {
 		if own := byName[m.Name]; own != nil {
+			a.Nodes[i].FailedHandshakes = own.FailedHandshakes
 			r.judgeThrottling(m.Name, own.Minutes, now)
 		}
 	}

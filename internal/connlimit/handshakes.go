@@ -3,6 +3,7 @@ package connlimit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"runtime"
@@ -20,7 +21,10 @@ const handshakesPerCore = 8
 // maxHandshakeWait is less than the 10 s that nodes and most clients allow for a handshake.
 const maxHandshakeWait = 8 * time.Second
 
-var errTooManyHandshakes = errors.New("the node is busy with other TLS handshakes")
+var (
+	errTooManyHandshakes = errors.New("the node is busy with other TLS handshakes")
+	errAbandoned         = fmt.Errorf("the client has given up: %w", io.EOF)
+)
 
 // ForTLS is like Metered, and belongs below TLS. It accepts only as fast as the node can work, and drops connections
 // whose client has already given up. A plain HTTP client may close its side after a request, so it needs Metered.
@@ -69,7 +73,7 @@ func (p *Pool) AwaitHandshake(ctx context.Context, conn net.Conn) error {
 		turn.Abandon()
 		p.abandoned.Add(1)
 		socket(conn).Close() // Otherwise TLS would send an alert.
-		return io.EOF
+		return errAbandoned
 	}
 	if err != nil {
 		turn.Leave()
@@ -79,6 +83,9 @@ func (p *Pool) AwaitHandshake(ctx context.Context, conn net.Conn) error {
 	p.begun.Add(1)
 	runtime.Gosched() // Go behind the work that is ready now.
 	turn.Leave()
+	if c, ok := socket(conn).(*meteredConn); ok {
+		c.greeted.Store(true)
+	}
 	endMessage(conn)
 	return nil
 }

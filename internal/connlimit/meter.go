@@ -41,6 +41,7 @@ type meteredConn struct {
 	received atomic.Int64 // bytes since the last response
 	largest  atomic.Int64 // size of the largest request that has ended, up to largeRequest
 	settled  atomic.Bool  // see the function settled
+	greeted  atomic.Bool  // A ClientHello has arrived.
 }
 
 // Read implements net.Conn.

@@ -43,6 +43,7 @@ type Pool struct {
 	handshakes *fairqueue.Set // see AwaitHandshake
 
 	begun, abandoned atomic.Uint64 // see Stats
+	failures         handshakeFailures
 
 	mu                    sync.Mutex // guards the remaining fields
 	open                  map[net.Conn]*entry

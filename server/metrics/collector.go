@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/lockstep-kms/lockstep/internal/limits"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -364,6 +365,14 @@ var workMetrics = []metricDef{
 		number(func(s *State) uint64 { return s.Connections.Refused })),
 	counter("tls_handshakes_total", "TLS handshakes that this node has begun with clients.",
 		number(func(s *State) uint64 { return s.Connections.Handshakes })),
+	counter("tls_handshake_failures_total",
+		"Failed TLS handshakes of clients that sent data. The reason is certificate (the client rejected this "+
+			"node's), not_tls, protocol, closed or timeout.",
+		func(s *State, _ time.Time, to emit) {
+			for reason := range kms.HandshakeReasons {
+				to(float64(s.FailedHandshakes[reason]), reason)
+			}
+		}, "reason"),
 	counter("connections_abandoned_total",
 		"TLS connections whose client sent data, but gave up before this node could begin the handshake.",
 		number(func(s *State) uint64 { return s.Connections.Abandoned })),

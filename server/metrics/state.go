@@ -39,7 +39,9 @@ type State struct {
 	Memory  Memory
 
 	Connections connlimit.Stats
-	Peers       []Peer
+	// FailedHandshakes counts the failed TLS handshakes of clients by their reason.
+	FailedHandshakes map[string]uint64
+	Peers            []Peer
 
 	DataDirMissing bool
 	Warnings       []Warning
