@@ -55,8 +55,16 @@ type Record struct {
 	TraceID      string // additionalEventData.traceId: the call's W3C trace id, 32 hex digits
 	CutOff       bool   // additionalEventData.cutOff: the node was out of contact, and served on its lease
 	Materials    []Pair // further members of additionalEventData, which name key material
+	Claim        Claim  // additionalEventData.claimedIdentity
 
 	Size int // bytes of the line, without its chain link; set by Log.Append, and 0 if the record was only counted
+}
+
+// Claim is an existing identity that a refused request named, without proof. The zero value means none.
+type Claim struct {
+	ARN       string
+	Reason    string // why the request was refused, which its response did not say
+	Suspended bool
 }
 
 // TLS describes the TLS parameters of the call's connection. The zero value means no TLS.
@@ -262,6 +270,13 @@ func (r *Record) appendAdditional(b []byte, e *encoder) []byte {
 	for i := range r.Materials {
 		b = append(appendWhole(append(b, ','), r.Materials[i].Key), ':')
 		b = e.appendValue(b, &r.Materials[i], maxMaterials)
+	}
+	if c := &r.Claim; c.ARN != "" {
+		b = e.appendString(append(b, `,"claimedIdentity":{"arn":`...), c.ARN)
+		if b = e.appendField(b, "reason", c.Reason); c.Suspended {
+			b = append(b, `,"suspended":true`...)
+		}
+		b = append(b, '}')
 	}
 	if r.CutOff {
 		b = append(b, `,"cutOff":true`...)

@@ -69,6 +69,7 @@ func fullRecord() *Record {
 	r.Response, r.Details, r.ErrorCode, r.ErrorMessage, r.Door, r.TraceID = []Pair{}, []Pair{}, "code", "message", "rest", "trace"
 	r.TLS = TLS{tls.VersionTLS13, tls.TLS_AES_128_GCM_SHA256, "host"}
 	r.CutOff = true
+	r.Claim = Claim{"arn", "reason", true}
 	r.Materials = []Pair{{Key: "keyMaterialId", Value: "id"}}
 	r.Identity.Origin = Origin{"account", "id", "name", "issuer"}
 	r.Identity.UserName, r.Identity.Provider = "user", "issuer"
@@ -323,6 +324,7 @@ func TestNoRecordIsTooLong(t *testing.T) {
 					Session{time.Unix(0, 0), Issuer{long, long, long, long, long}, long + "/" + long, long},
 					Origin{long, long, long, long}},
 				Materials: []Pair{list, {Key: "destination", Value: long}},
+				Claim:     Claim{long, long, true},
 				Resources: []Resource{{long, long, long}, {long, long, long}, {long, long, long}}, ErrorCode: long, ErrorMessage: long, Recipient: long,
 				TLS: TLS{tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, long}, Node: long, Door: long, TraceID: long, Epoch: 1<<64 - 1, Index: 1<<64 - 1},
 		} {

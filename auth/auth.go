@@ -180,13 +180,15 @@ type Failure struct {
 	Kind     FailureKind
 	Message  string // in AWS's wording
 	Identity string // the claimed access key ID, or ""
-	// Reason is only for the node's log, and is "" if the request had no credentials. It contains no secrets, but may
-	// quote the request.
+	// Reason is for the node's log and the audit record, and is "" if the request had no credentials. It contains no
+	// secrets, but may quote the request.
 	Reason string
 	// Session is set if the request's session token is not valid. Unlike a secret, no token can be guessed.
 	Session bool
 	// Client is the KMIP client whose own certificate was refused, or nil.
 	Client *Principal
+	// Claim has the role that a refused client certificate would map to. See ClaimOf.
+	Claim Claim
 }
 
 // Error returns the message.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
 	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -108,7 +109,7 @@ func errUnauthenticated(f *Failure) error {
 		"or is not accepted.").WithCause(f)
 }
 
-// RejectedSession returns the error for a session token that is not valid. The reason appears only in the node's log.
+// RejectedSession returns the error for a session token that is not valid. The reason does not reach the caller.
 func RejectedSession(identity, reason string) error {
 	return errUnauthenticated(&Failure{Kind: FailureInvalidToken, Message: invalidTokenMessage, Identity: identity,
 		Reason: reason, Session: true})
@@ -271,6 +272,9 @@ func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Sign
 	return sessionPrincipal(dir, of)
 }
 
+// longWord matches a secret that was sent as a region, for example. Every secret that Lockstep issues is longer.
+var longWord = text.Pattern(`\S{28,}`)
+
 // signatureError converts a sigv4 error to an authentication error.
 func signatureError(err error, identity string) error {
 	kind, message := FailureIncomplete, "The signature is malformed."
@@ -285,7 +289,7 @@ func signatureError(err error, identity string) error {
 		case sigv4.TooOld, sigv4.TooNew:
 			kind, reason = FailureSkew, message
 		case sigv4.Scope, sigv4.Unsigned:
-			kind, reason = FailureMismatch, message
+			kind, reason = FailureMismatch, longWord().ReplaceAllString(message, "...")
 		case sigv4.Mismatch:
 			kind, reason = FailureMismatch, "The signature does not match the request and the secret access key."
 		}

@@ -59,6 +59,7 @@ func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal,
 	tried := 0
 	var valid, invalid *Anchor // the last anchors for which verification succeeded and failed
 	var why error              // the error of the last failed verification
+	var claim Claim            // the role of a certificate that is not valid
 	for _, a := range dir.Anchors(account) {
 		if !a.mayHaveIssued(r.TLS.PeerCertificates) {
 			continue
@@ -73,6 +74,9 @@ func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal,
 		}
 		if err := c.verify(a, r.TLS.PeerCertificates); err != nil {
 			invalid, why = a, err
+			if i := slices.IndexFunc(a.Mappings, matches); i >= 0 && claim.Role == "" {
+				claim = Claim{Account: account, Role: a.Mappings[i].Role}
+			}
 			continue
 		}
 		valid = a
@@ -81,25 +85,27 @@ func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal,
 				if p, ok := dir.AssumedByCertificate(account, a, m.Role, leaf); ok {
 					return p, nil
 				}
-				return nil, errUnmapped("The trust anchor " + a.ARN + " maps the client certificate to the role " +
-					m.Role + ". Either that role does not exist or does not trust the anchor, or access is suspended.")
+				return nil, errUnmapped(Claim{Account: account, Role: m.Role}, "The trust anchor "+a.ARN+" maps the "+
+					"client certificate to the role "+m.Role+". Either that role does not exist or does not trust "+
+					"the anchor, or access is suspended.")
 			}
 		}
 	}
 	switch {
 	case valid != nil:
-		return nil, errUnmapped("No mapping of the trust anchor " + valid.ARN + " matches the client certificate.")
+		return nil, errUnmapped(Claim{}, "No mapping of the trust anchor "+valid.ARN+" matches the client certificate.")
 	case invalid != nil:
-		return nil, errUnmapped("The client certificate is not valid for the trust anchor " + invalid.ARN + ": " +
+		return nil, errUnmapped(claim, "The client certificate is not valid for the trust anchor "+invalid.ARN+": "+
 			why.Error())
 	}
-	return nil, errUnmapped("No trust anchor of the account " + account +
+	return nil, errUnmapped(Claim{}, "No trust anchor of the account "+account+
 		" contains the CA that issued the client certificate.")
 }
 
 // errUnmapped returns the error for a client certificate that maps to no role.
-func errUnmapped(reason string) error {
-	return unauthenticated(FailureUnknown, "", "No role is mapped to the client certificate.", reason)
+func errUnmapped(claim Claim, reason string) error {
+	return errUnauthenticated(&Failure{Kind: FailureUnknown, Message: "No role is mapped to the client certificate.",
+		Reason: reason, Claim: claim})
 }
 
 // verify checks that the certificates currently chain to the anchor and are valid for client authentication (RFC 5280).

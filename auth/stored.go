@@ -57,7 +57,7 @@ func IsCountedToken(token kms.SensitiveString) bool {
 	return strings.HasPrefix(string(token), countedPrefix+".")
 }
 
-// Rejected returns the error for a secret that is not valid. The reason appears only in the node's log.
+// Rejected returns the error for a secret that is not valid. The reason does not reach the caller.
 func Rejected(identity, reason string) error {
 	return unauthenticated(FailureInvalidToken, identity, invalidTokenMessage, reason)
 }

@@ -35,7 +35,7 @@ type (
 		// the latest eventTime to include, in RFC 3339 format
 		EndTime string `json:"-" query:"end_time" is:"Filter"`
 		// the caller's ARN, principal id or access key id, the ARN of its session's role, or the principal id or name
-		// of its session's origin
+		// of its session's origin; also the ARN that a refused request claimed
 		Principal string `json:"-" query:"principal" is:"Filter"`
 		// the name of the calling user, of the caller's session, or of that session's origin; unlike the other
 		// filters it has no index
@@ -58,6 +58,8 @@ type (
 		// a key, secret, folder or KMIP object, by name, id or ARN. A folder includes everything below it, and the
 		// mount kv/ may be omitted. A name that is also an alias means the key. It cannot be combined with key
 		Resource string `json:"-" query:"resource" is:"Filter"`
+		// "true" for calls with an error code, or "false" for all other events
+		Failed string `json:"-" query:"failed" is:"Filter"`
 	}
 
 	// LookupEventsAnswer is one page of audit records. Each is a CloudTrail event, in camelCase. A change whose outcome
@@ -74,6 +76,8 @@ type (
 		Resource *AuditResource `json:"resource,omitempty"`
 		// which records of the period could not be searched; only on the first page
 		Coverage *AuditCoverage `json:"coverage,omitempty"`
+		// whether the search covered only the caller's account, because the caller lacks lockstep:ReadAudit
+		OwnAccountOnly bool `json:"own_account_only,omitempty"`
 	}
 
 	// AuditResource is the resource that an audit search is about.

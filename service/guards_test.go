@@ -299,7 +299,7 @@ func TestEveryReadIsRecorded(t *testing.T) {
 		SigningKeys UsedKeys DrainUse NoteAccessKey AccessKeyUsed UsedAccessKeys AccessKeyWritten Partition Fetches
 		Searches UnsealedFor CertificateEvents CallerLinks SessionLinks ApprovalRef KeyDeletion ObjectErasure ` +
 			// These only select work or fill responses. The gate checks approvals again.
-			`ShowsUnapproved DueWork HasDueWork ` +
+			`ShowsUnapproved DueWork HasDueWork Claimed ` +
 			// Every change guards the keyring, the level and what it writes.
 			`RestoreEpoch Barrier Term Keyring SealConfig SealToken OpenToken SealSession Session HasRetiredTerm
 			RequireLevel RequireLevelOfSetting Taken

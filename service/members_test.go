@@ -221,6 +221,7 @@ var fieldValues = map[string]any{
 	"LookupEventsRequest.AccountID":       "777777777777",
 	"LookupEventsRequest.Resource":        "kv/looked-for",
 	"LookupEventsRequest.ReadOnly":        "true",
+	"LookupEventsRequest.Failed":          "false",
 	"MaxSessionDuration":                  new(3661),
 	"RetireKeyVersionsRequest.Before":     new(1),
 	"Before":                              new(time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)),

@@ -21,7 +21,10 @@ type record struct {
 	ReadOnly                                 bool
 	UserIdentity                             struct{ Type, ARN, PrincipalID, AccountID, AccessKeyID string }
 	Resources                                []struct{ ARN string }
-	AdditionalEventData                      struct{ Node, Door string }
+	AdditionalEventData                      struct {
+		Node, Door      string
+		ClaimedIdentity struct{ ARN, Reason string }
+	}
 
 	RequestParameters, ResponseElements, ServiceEventDetails map[string]json.RawMessage
 }

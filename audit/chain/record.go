@@ -15,6 +15,7 @@ type Record struct {
 	Account                               []byte // recipientAccountId
 	ARN, PrincipalID, AccessKeyID, Issuer []byte // from userIdentity
 	OriginID, OriginName                  []byte // from userIdentity.origin
+	Claim                                 []byte // additionalEventData.claimedIdentity.arn
 	Resources                             [2]Resource
 	More                                  bool // whether there are more than two resources
 	Listed                                Span // where the value of the field "resources" is in the line
@@ -76,17 +77,28 @@ func (r *Record) Read(line []byte) error {
 			}
 			r.Details.To = s.i
 		case "additionalEventData":
-			for name := range s.fields {
-				if string(name) == "node" {
-					r.Node = s.text()
-				}
-			}
+			r.readAdditional(&s)
 		}
 	}
 	if s.err == nil && s.i < len(line) {
 		return ErrNoObject
 	}
 	return s.err
+}
+
+func (r *Record) readAdditional(s *scanner) {
+	for name := range s.fields {
+		switch string(name) {
+		case "node":
+			r.Node = s.text()
+		case "claimedIdentity":
+			for name := range s.fields {
+				if string(name) == "arn" {
+					r.Claim = s.text()
+				}
+			}
+		}
+	}
 }
 
 func (r *Record) readIdentity(s *scanner) {

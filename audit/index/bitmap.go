@@ -42,6 +42,12 @@ func (b *bitmap) and(o *bitmap) {
 	}
 }
 
+func (b *bitmap) invert() {
+	for i := range b {
+		b[i] = ^b[i]
+	}
+}
+
 // last returns the highest row in b that is below n, or -1 if there is none.
 func (b *bitmap) last(n int) int {
 	for i := (n - 1) / 64; i >= 0 && n > 0; i-- {

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -181,7 +182,8 @@ func (t *tail) add(rec *chain.Record, offset int64) {
 	}
 	row := [numColumns]uint32{
 		uint32(offset - t.start), uint32(int32(rec.At - t.baseTime)),
-		hashText(rec.ARN), hashText(rec.Issuer), hashText(rec.PrincipalID), hashText(rec.AccessKeyID),
+		cmp.Or(hashText(rec.ARN), hashText(rec.Claim)), hashText(rec.Issuer),
+		hashText(rec.PrincipalID), hashText(rec.AccessKeyID),
 		account, first, second,
 		hashText(rec.Resources[0].ARN), hashText(rec.Resources[1].ARN),
 		hashEvent(rec.Name, rec.ReadOnly), hashText(rec.Address), hashText(rec.ErrorCode), hashText(rec.RequestID), hashText(rec.EventID),

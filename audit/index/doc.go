@@ -40,7 +40,7 @@
 //
 //	column  0   offset of the line from the chunk's file start
 //	        1   eventTime minus base time, signed
-//	        2   userIdentity.arn                  3  userIdentity.sessionContext.sessionIssuer.arn
+//	        2   userIdentity.arn, or the claim    3  userIdentity.sessionContext.sessionIssuer.arn
 //	        4   userIdentity.principalId          5  userIdentity.accessKeyId
 //	        6   recipientAccountId                7, 8   resources[0] and [1].accountId; 0 if a repeat
 //	        9, 10   resources[0] and [1].ARN      11  eventName; its lowest bit is readOnly
@@ -48,7 +48,8 @@
 //	        14  requestID                         15  eventID
 //	        16  userIdentity.origin.principalId   17  userIdentity.origin.name
 //
-// A chunk omits columns 16 and 17 if both are all zeros. Their bits in "columns of zeros" are inverted.
+// The claim is additionalEventData.claimedIdentity.arn. A chunk omits columns 16 and 17 if both are all zeros.
+// Their bits in "columns of zeros" are inverted.
 //
 // Columns 2 to 17 are FNV-1a hashes of the text (32 bits, offset basis 2166136261, prime 16777619). An absent or empty
 // text is stored as 0, and a text whose hash is 0 is stored as 1. The row of an intent or a withdrawal has the values

@@ -28,7 +28,7 @@ func (q *Query) visibleFields(rec *chain.Record) chain.Record {
 	}
 	if q.isForeign(rec) {
 		t.ARN, t.Issuer, t.AccessKeyID, t.Address = nil, nil, nil, nil
-		t.OriginID, t.OriginName = nil, nil
+		t.OriginID, t.OriginName, t.Claim = nil, nil, nil
 		if len(t.ErrorCode) > 0 && string(t.Name) == "ReEncrypt" {
 			t.ErrorCode = []byte(withheldErrorCode)
 		}

@@ -99,6 +99,17 @@ func Parse(r *Request, rules *Rules) (Signature, error) {
 	return s, nil
 }
 
+// ClaimedKey returns the access key ID of a signature that Parse may have refused, or "".
+func ClaimedKey(h http.Header) string {
+	header, err := authorizationHeader(&Request{Header: h})
+	if err != nil {
+		return ""
+	}
+	auth, _ := parseAuthorization(header, h)
+	id, _, _ := strings.Cut(auth.credential, "/")
+	return id
+}
+
 // authorizationHeader returns the request's Authorization header, of which there must be exactly one.
 func authorizationHeader(r *Request) (string, error) {
 	values := r.Header["Authorization"]

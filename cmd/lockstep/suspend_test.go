@@ -101,7 +101,7 @@ func TestSuspendingALeakedAccessKey(t *testing.T) {
 	shop.gets(1, "key list", "unauthenticated")
 	for _, name := range []string{"shop", key} {
 		out := root.gets(0, "audit search --error unauthenticated --principal "+name, "GetCallerIdentity")
-		if strings.Contains(out, "Keys") {
+		if strings.Count(out, "Keys") != strings.Count(out, "unverified:") {
 			t.Errorf("a wrong secret is attributed to the owner: %s", out)
 		}
 	}

@@ -24,6 +24,7 @@ type recorded struct {
 	eventID       [16]byte          // event id of the audit record
 	included      includedOperation // set by NoteIncluded
 	intents       []*audit.Record   // the events that await their outcome: the call, then any included operation
+	claim         auth.Claim        // set by NoteClaim
 
 	materials     []usedMaterial  // see NoteMaterial
 	materialBuf   [2]usedMaterial // initial storage for materials
@@ -76,6 +77,7 @@ func (r *Request) audit(answer any, err error) error {
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
 		r.attributeRefusal(&rec, err)
+		rec.Claim = r.attributeClaim(&rec, err)
 	} else {
 		rec.Response = r.responseElements(answer)
 	}
@@ -92,25 +94,6 @@ func (r *Request) audit(answer any, err error) error {
 	blocked := r.appendRecord(&rec, changed)
 	r.eventID = rec.EventID
 	return blocked
-}
-
-// attributeRefusal names the owner of a refused KMIP certificate, or of a suspended or inactive access key. The
-// caller's type stays unknown, so a flood of such requests still shares one record.
-func (r *Request) attributeRefusal(rec *audit.Record, err error) {
-	if f, ok := errors.AsType[*auth.Failure](err); ok && f.Client != nil {
-		p := f.Client
-		rec.Recipient, rec.ErrorMessage = p.Account, f.Message
-		rec.Identity = audit.Identity{PrincipalID: p.UserID, ARN: p.ARN, AccountID: p.Account}
-	}
-	id := auth.DisabledKey(err)
-	if id == "" || r.View == nil {
-		return
-	}
-	if c, ok := r.View.Credential(id); ok {
-		p := &c.Principal
-		rec.Recipient = p.Account
-		rec.Identity = audit.Identity{PrincipalID: p.UserID, ARN: p.ARN, AccountID: p.Account, AccessKeyID: id}
-	}
 }
 
 // noteCertificate records the use or refusal of a KMIP client's certificate. Strangers' certificates take no memory.

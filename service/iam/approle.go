@@ -41,15 +41,30 @@ func isAppRoleAt(m *kms.AuthMount, i *catalog.Identity) bool {
 
 // verifySecretID returns the role and the secret id of a login. All failures look the same to the caller.
 func verifySecretID(r *gate.Request, m *kms.AuthMount, q *AppRoleLogin) (*catalog.Identity, *kms.SecretID, error) {
-	reason := "No role has this role ID, or the role's trust policy does not list the auth mount."
+	reason := "No role has this role ID."
+	found := false // Roles at other mounts may have the same role ID.
 	roles := r.View.Peek("the role that is found is read again")
 	for _, i := range roles.Identities(m.Account, kms.TypeRole, "", role.limit.Max) {
-		if i.LoginSettings().RoleID != q.RoleID || !isAppRoleAt(m, i) {
+		if q.RoleID == "" || i.LoginSettings().RoleID != q.RoleID {
 			continue
 		}
-		reason = "The role " + i.Name + " is suspended, or the secret ID is invalid or expired."
-		s, err := r.View.SecretID(secretIDRef(r, i, accessorOf(r, i, q.SecretID)), r.LogNow())
+		if !isAppRoleAt(m, i) {
+			if !found {
+				r.NoteClaim(i.Account, i.Name)
+				reason = "The trust policy of the role " + i.Name + " does not list the auth mount."
+			}
+			continue
+		}
+
+		found = true
+		r.NoteClaim(i.Account, i.Name)
+		ref := secretIDRef(r, i, accessorOf(r, i, q.SecretID))
+		s, err := r.View.SecretID(ref, r.LogNow())
 		if errors.Is(err, catalog.ErrNotFound) {
+			reason = "The secret ID of the role " + i.Name + " is wrong, deleted, used up or expired."
+			if r.View.Has(ref) {
+				reason = "The secret ID of the role " + i.Name + " has expired."
+			}
 			continue
 		}
 		if err != nil {
@@ -58,6 +73,7 @@ func verifySecretID(r *gate.Request, m *kms.AuthMount, q *AppRoleLogin) (*catalo
 		if i, err = roleByARN(r, i.ARN(r.Partition)); i != nil || err != nil {
 			return i, s, err
 		}
+		reason = "The role or its account is suspended."
 	}
 	return nil, nil, auth.Rejected("", reason)
 }

@@ -62,7 +62,8 @@ func logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Change, error) {
 		r.ReplaceNote("roleArn", web.RoleARN)
 	}
 	// An ARN of another account keeps working at every path, whatever an operator later defines there.
-	if account, _, _ := parseRole(r, web.RoleARN); account == m.Account && m.Issuer != "" {
+	if account, name, _ := parseRole(r, web.RoleARN); account == m.Account && m.Issuer != "" {
+		r.NoteClaim(account, name)
 		if issuer, _ := oidc.Peek(string(q.WebIdentityToken)); issuer != m.Issuer {
 			return nil, withReason(errInvalidToken(r, string(q.WebIdentityToken)),
 				"The auth mount %s does not accept tokens from the issuer %+.150q.", m.Path, issuer)

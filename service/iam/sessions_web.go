@@ -71,10 +71,11 @@ func assumeRoleWithWebIdentity(r *gate.Request, q *kms.AssumeRoleWithWebIdentity
 // signature is verified, the caller is anonymous and learns nothing about the account.
 func allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*webSession, error) {
 	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil, nil}
-	account, _, err := parseRole(r, q.RoleARN)
+	account, name, err := parseRole(r, q.RoleARN)
 	if err != nil {
 		return nil, err
 	}
+	r.NoteClaim(account, name)
 	var settings kms.RoleLogins
 	if i, _ := roleByARN(r, w.role); i != nil { // An error is reported below, once the token is verified.
 		settings = i.LoginSettings()
@@ -191,7 +192,7 @@ func verifyWebToken(r *gate.Request, account, token string, settings kms.RoleLog
 	return p, claims, r.Recheck()
 }
 
-// withReason attaches a reason to a refusal. The reason appears only in the log.
+// withReason attaches a reason to a refusal. The reason does not reach the caller.
 func withReason(refusal *kms.Error, format string, args ...any) error {
 	return refusal.WithCause(&auth.Failure{Reason: fmt.Sprintf(format, args...)})
 }

@@ -161,6 +161,7 @@ func updateAlias(r *gate.Request, q *kms.UpdateAliasRequest) (*gate.Change, erro
 	if err := checkSameKind(r, old, to); err != nil {
 		return nil, err
 	}
+	r.Note("previousKeyId", old.KeyID)
 	alias := old.Alias
 	alias.KeyID, alias.Updated = to.ID, r.LogNow()
 	return writeAlias(r, c, &alias, to, old.KeyID != to.ID)

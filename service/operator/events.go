@@ -69,6 +69,9 @@ func checkLookupEvents(r *gate.Request, q *kms.LookupEventsRequest) error {
 	if _, err := strconv.ParseBool(cmp.Or(q.ReadOnly, "true")); err != nil {
 		return validate.Refusal("read_only", "be true or false")
 	}
+	if _, err := strconv.ParseBool(cmp.Or(q.Failed, "true")); err != nil {
+		return validate.Refusal("failed", "be true or false")
+	}
 	if q.AccountID != "" {
 		if err := validate.AccountID(q.AccountID); err != nil {
 			return err
@@ -125,7 +128,7 @@ func lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
 	silent = max(silent, unasked)
 	hits, next := pageOfEvents(found, ask.Query.Limit)
 	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent,
-		Resource: resource}
+		Resource: resource, OwnAccountOnly: !ask.Query.All}
 	for _, a := range found {
 		if a.Page.Partial {
 			answer.UnreadableNodes = append(answer.UnreadableNodes, a.Node)
@@ -198,6 +201,9 @@ func newEventsQuestion(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQues
 	if q.ReadOnly != "" {
 		readOnly, _ := strconv.ParseBool(q.ReadOnly)
 		ask.Query.ReadOnly = &readOnly
+	}
+	if failed, err := strconv.ParseBool(q.Failed); err == nil {
+		ask.Query.Failed, ask.Query.Succeeded = failed, !failed
 	}
 	if strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) || isObjectARN(r, q.KeyID) || isObjectID(r, q.KeyID) {
 		ask.Query.Attributes = &index.Attributes{ResourceName: strings.TrimPrefix(q.KeyID, "arn:")}

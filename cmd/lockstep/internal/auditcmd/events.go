@@ -44,8 +44,11 @@ type event struct {
 		ARN string `json:"ARN"`
 	} `json:"resources"`
 	Additional struct {
-		Node string `json:"node"`
-		Seq  uint64 `json:"seq"`
+		Node  string `json:"node"`
+		Seq   uint64 `json:"seq"`
+		Claim struct {
+			ARN string `json:"arn"`
+		} `json:"claimedIdentity"`
 	} `json:"additionalEventData"`
 
 	raw json.RawMessage
@@ -72,6 +75,14 @@ func (e *event) principal() string {
 	return cmp.Or(e.Identity.ARN, e.Identity.AccessKeyID, e.Identity.PrincipalID, e.Identity.Type)
 }
 
+// shownPrincipal is like principal, but prefers a claim to nothing. Reports must not use it.
+func (e *event) shownPrincipal(short func(arn string) string) string {
+	if claim := e.Additional.Claim.ARN; claim != "" && e.principal() == "Unknown" {
+		return "unverified:" + short(claim)
+	}
+	return short(e.principal())
+}
+
 // isUnknown reports whether the call neither succeeded nor failed, as far as the node knows.
 func (e *event) isUnknown() bool { return e.ErrorCode == string(kms.CodeOutcomeUnknown) }
 
@@ -80,6 +91,7 @@ type filters struct {
 	request      kms.LookupEventsRequest
 	since, until string
 	readOnly     bool
+	failed       bool
 	now          func() time.Time
 	resource     *kms.AuditResource // what the resource's name stands for; nil until a node has said so
 }
@@ -109,6 +121,7 @@ func (f *filters) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&q.EventID, "event-id", "", "event ID of the record")
 	flags.StringVar(&q.AccountID, "account", "", "account of the caller or of the key")
 	flags.BoolVar(&f.readOnly, "read-only", false, "show only reads; with --read-only=false, show only writes")
+	flags.BoolVar(&f.failed, "failed", false, "show only failed calls; with --failed=false, show only the others")
 	cli.Verbatim(cmd, "principal", "key") // The trail also knows names that were deleted.
 	var events []string
 	for _, o := range names.Operations {
@@ -134,6 +147,9 @@ func (f *filters) completeRequest(cmd *cobra.Command) (err error) {
 	}
 	if flag := cmd.Flags().Lookup("read-only"); flag != nil && flag.Changed {
 		f.request.ReadOnly = strconv.FormatBool(f.readOnly)
+	}
+	if cmd.Flags().Changed("failed") {
+		f.request.Failed = strconv.FormatBool(f.failed)
 	}
 	return nil
 }
@@ -267,7 +283,7 @@ func (t *eventTable) write(events []event) error {
 			resource = e.Resources[0].ARN
 		}
 		rows = append(rows, []string{e.Time.UTC().Format("2006-01-02T15:04:05.000Z"), e.Name, cmp.Or(e.ErrorCode, "ok"),
-			cmp.Or(e.Source, "-"), cmp.Or(e.principal(), "-"), cmp.Or(resource, "-"), e.ID})
+			cmp.Or(e.Source, "-"), cmp.Or(e.shownPrincipal(strings.Clone), "-"), cmp.Or(resource, "-"), e.ID})
 	}
 	for _, row := range rows {
 		t.widths = append(t.widths, make([]int, len(row)-len(t.widths))...)
@@ -300,7 +316,7 @@ func (t *eventTable) writeNarrow(events []event) error {
 	for _, e := range events {
 		own := func(account string) bool { return account == e.Account }
 		cells := []string{e.Time.UTC().Format("2006-01-02T15:04:05.000Z"), e.Name, cmp.Or(e.ErrorCode, "ok"),
-			cli.ShortARN(e.principal(), own), e.Source}
+			e.shownPrincipal(func(arn string) string { return cli.ShortARN(arn, own) }), e.Source}
 		if len(e.Resources) > 0 {
 			cells = append(cells, cli.ShortARN(e.Resources[0].ARN, own))
 		}
