@@ -72,12 +72,16 @@ var rules = []rule{
 		[]string{"api/names", "auth/builtin", "auth/vocabulary", "internal/...", "kms/..."},
 		"names and rights are worked out by calls that the caller may make",
 	},
+	{
+		[]string{"api/callers"}, []string{"api/names", "api/status", "internal/...", "kms/..."},
+		"failures are explained by calls that the person may make",
+	},
 	{[]string{"audit/verify", "audit/chain"}, []string{"audit/chain"}, "the verifier must not trust the writer's code"},
 	{
 		[]string{"cmd/lockstep/internal/..."},
 		[]string{"cmd/lockstep/internal/...", "api/client", "api/wire", "api/status", "auth/policy", "auth/vocabulary",
-			"api/names", "api/allow", "auth/builtin", "audit/chain", "audit/verify", "transport", "internal/...",
-			"kms/..."},
+			"api/names", "api/allow", "api/callers", "auth/builtin", "audit/chain", "audit/verify", "transport",
+			"internal/...", "kms/..."},
 		"client commands reach a node only through its API",
 	},
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/callers"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -17,6 +18,7 @@ func showCluster(v *visit) error {
 	if v.door.Dev && s.Backup == nil { // Nobody expects backups of a throwaway cluster.
 		s.Findings = slices.DeleteFunc(s.Findings, func(f kms.Finding) bool { return f.Check == "backup_none" })
 	}
+	addFailingCallers(v, s)
 	v.Data["Measuring"] = slices.ContainsFunc(s.Unchecked, status.IsStillMeasuring)
 	s.Unchecked = slices.DeleteFunc(s.Unchecked, status.IsStillMeasuring)
 
@@ -32,6 +34,18 @@ func showCluster(v *visit) error {
 	v.Data["Keys"], v.Data["Healthy"], v.Data["Charts"] = keys, healthy, hourCharts(s.Minutes)
 	v.Data["Seal"] = v.door.Node.SealStatus()
 	return nil
+}
+
+func addFailingCallers(v *visit, s *kms.ClusterStatusAnswer) {
+	findings, gaps, err := callers.List(v.names(), s.Nodes)
+	if err != nil {
+		gaps = []string{kms.AsError(err).Message}
+	}
+
+	s.Findings = append(s.Findings, status.Render(findings)...)
+	if len(gaps) > 0 {
+		s.Unchecked = append(s.Unchecked, "Some failing callers: "+strings.TrimSuffix(strings.Join(gaps, " "), "."))
+	}
 }
 
 func showBackups(v *visit) error {

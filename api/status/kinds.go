@@ -335,6 +335,8 @@ var (
 			"node was too busy to authenticate it, so look at other calls from that address: 'lockstep audit search "+
 			"--source ADDRESS'. For callers that are throttled because of wrong credentials: 'lockstep audit search "+
 			"--error unauthenticated --since 10m'")
+	CallerFails = kind(Reminder, "caller_fails", "{caller}: {failure}",
+		"to see why, run 'lockstep doctor --caller {name}'")
 	accountFull = kind(Problem, "account_full", "account {account} is full or nearly so: limits.{setting}",
 		"raise that setting on every node (above the minimum in the node's log, if it gives one), or ask the "+
 			"account's owner to make room. If secrets fill the account, its owner can find the largest with 'lockstep "+

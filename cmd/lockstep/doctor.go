@@ -22,7 +22,7 @@ import (
 )
 
 func (a commands) doctor() *cobra.Command {
-	var dir, configFile, token string
+	var dir, configFile, token, caller string
 	var production bool
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
@@ -31,6 +31,10 @@ certificates, free space, the audit log, key shares, backups, versions, storage 
 tolerance. It lists keys that nobody can manage, limits that are nearly reached, and changes that are waiting
 for approval. It shows each node's open and evicted client connections. It prints the next step first, then each other
 cause once. JSON output has every finding. The command always lists what it could not check.
+
+A reminder names each caller that worked within the last day and has kept failing in the last 10 minutes. With
+--caller, the command examines only that caller. It shows the last success, the first failure, the cause, and the
+changes in between. Specify a user, a role, an access key ID, an ARN, or the request ID from an error message.
 
 The command also lists unmet items of the production checklist. The checklist covers separate machines, synchronized
 clocks, no swap, memory and open file limits, a remote copy of the audit log, scheduled backups, more key shares than
@@ -43,11 +47,18 @@ also checks that node's certificates and audit files, including rotated audit fi
 The exit status is 1 if the command finds a problem. Reminders, such as changes to review after a failover, never
 change the exit status.`,
 		Example: `  lockstep doctor
+  lockstep doctor --caller orders
   lockstep doctor --production
   LOCKSTEP_METRICS_TOKEN=... lockstep doctor -o json
   lockstep doctor --data-dir /var/lib/lockstep/data
   lockstep doctor --config /etc/lockstep/config.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if caller != "" {
+				if production || dir+configFile != "" {
+					return cli.UsageErrorf("--caller excludes --production, --data-dir and --config")
+				}
+				return statuscmd.ExplainCaller(cmd.Context(), a.App, caller)
+			}
 			if production && dir+configFile != "" {
 				return cli.UsageErrorf("--production checks a running cluster: omit --data-dir and --config")
 			}
@@ -68,6 +79,7 @@ change the exit status.`,
 			return nil
 		},
 	}
+	cmd.Flags().StringVar(&caller, "caller", "", "explain why the calls of this identity fail (name or request ID)")
 	cmd.Flags().BoolVar(&production, "production", false,
 		"also fail if a production checklist item is unmet, or a required check could not run")
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")

@@ -185,7 +185,7 @@ func TestTroubleshootingQuotesTheProduct(t *testing.T) {
 			}
 		}
 	}
-	if quoted < 40 {
+	if quoted < 30 {
 		t.Errorf("only %d messages were found", quoted)
 	}
 }

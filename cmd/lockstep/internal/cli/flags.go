@@ -15,7 +15,7 @@ var guardFlags = []string{"account-id", "attempt", "before", "beside", "boundary
 	"credentials", "data", "expires", "from", "grantee", "group", "idempotency-key", "issuer", "jwks-file", "key",
 	"material-id", "only", "origin", "out", "policy", "policy-arn", "policy-file", "principal", "recipient", "resource",
 	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep", "cert", "csr", "tenant",
-	"backup-to", "audit-retain-size"}
+	"backup-to", "audit-retain-size", "caller"}
 
 // notGuards lists, by command, the flags that have the name of a guard but accept an empty value.
 var notGuards = map[string][]string{

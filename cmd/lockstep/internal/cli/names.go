@@ -169,6 +169,13 @@ func (a *App) Resolver(ctx context.Context, ofChanges ...client.Option) *names.R
 	}}
 }
 
+// ResolverOf returns a resolver that reads through a given client.
+func ResolverOf(ctx context.Context, c *client.Client) *names.Resolver {
+	return &names.Resolver{Do: func(op *kms.Operation, request any) (any, error) {
+		return methods[op](ctx, c, request, nil)
+	}}
+}
+
 type untypedMethod func(context.Context, *client.Client, any, []client.Option) (any, error)
 
 func untyped[Request, Answer any](method Method[Request, Answer]) untypedMethod {
@@ -177,32 +184,37 @@ func untyped[Request, Answer any](method Method[Request, Answer]) untypedMethod 
 	}
 }
 
-// methods has the operations that the packages names and allow call.
+// methods has the operations that the packages names, allow and callers call.
 var methods = map[*kms.Operation]untypedMethod{
-	kms.OpGetCallerIdentity:       untyped(NoRequest((*client.Client).GetCallerIdentity)),
-	kms.OpListSecrets:             untyped((*client.Client).ListSecrets),
-	kms.OpDescribeSecret:          untyped((*client.Client).DescribeSecret),
-	kms.OpGetUser:                 untyped((*client.Client).GetUser),
-	kms.OpGetRole:                 untyped((*client.Client).GetRole),
-	kms.OpGetGroup:                untyped((*client.Client).GetGroup),
-	kms.OpListPolicies:            untyped((*client.Client).ListPolicies),
-	kms.OpLookupEvents:            untyped((*client.Client).LookupEvents),
-	kms.OpDescribeKey:             untyped((*client.Client).DescribeKey),
-	kms.OpSimulatePrincipalPolicy: untyped((*client.Client).SimulatePrincipalPolicy),
-	kms.OpGetUserPolicy:           untyped((*client.Client).GetUserPolicy),
-	kms.OpGetRolePolicy:           untyped((*client.Client).GetRolePolicy),
-	kms.OpListUserPolicies:        untyped((*client.Client).ListUserPolicies),
-	kms.OpListRolePolicies:        untyped((*client.Client).ListRolePolicies),
-	kms.OpGetGroupPolicy:          untyped((*client.Client).GetGroupPolicy),
-	kms.OpListGroupPolicies:       untyped((*client.Client).ListGroupPolicies),
-	kms.OpPutGroupPolicy:          untyped(NoResponse((*client.Client).PutGroupPolicy)),
-	kms.OpDeleteGroupPolicy:       untyped(NoResponse((*client.Client).DeleteGroupPolicy)),
-	kms.OpWhoCan:                  untyped((*client.Client).WhoCan),
-	kms.OpWhoCanAccess:            untyped((*client.Client).WhoCanAccess),
-	kms.OpDescribeAccess:          untyped((*client.Client).DescribeAccess),
-	kms.OpListAccess:              untyped((*client.Client).ListAccess),
-	kms.OpPutUserPolicy:           untyped(NoResponse((*client.Client).PutUserPolicy)),
-	kms.OpPutRolePolicy:           untyped(NoResponse((*client.Client).PutRolePolicy)),
-	kms.OpDeleteUserPolicy:        untyped(NoResponse((*client.Client).DeleteUserPolicy)),
-	kms.OpDeleteRolePolicy:        untyped(NoResponse((*client.Client).DeleteRolePolicy)),
+	kms.OpGetCallerIdentity:         untyped(NoRequest((*client.Client).GetCallerIdentity)),
+	kms.OpListSecrets:               untyped((*client.Client).ListSecrets),
+	kms.OpDescribeSecret:            untyped((*client.Client).DescribeSecret),
+	kms.OpGetUser:                   untyped((*client.Client).GetUser),
+	kms.OpGetRole:                   untyped((*client.Client).GetRole),
+	kms.OpGetGroup:                  untyped((*client.Client).GetGroup),
+	kms.OpListPolicies:              untyped((*client.Client).ListPolicies),
+	kms.OpLookupEvents:              untyped((*client.Client).LookupEvents),
+	kms.OpDescribeKey:               untyped((*client.Client).DescribeKey),
+	kms.OpSimulatePrincipalPolicy:   untyped((*client.Client).SimulatePrincipalPolicy),
+	kms.OpGetUserPolicy:             untyped((*client.Client).GetUserPolicy),
+	kms.OpGetRolePolicy:             untyped((*client.Client).GetRolePolicy),
+	kms.OpListUserPolicies:          untyped((*client.Client).ListUserPolicies),
+	kms.OpListRolePolicies:          untyped((*client.Client).ListRolePolicies),
+	kms.OpGetGroupPolicy:            untyped((*client.Client).GetGroupPolicy),
+	kms.OpListGroupPolicies:         untyped((*client.Client).ListGroupPolicies),
+	kms.OpPutGroupPolicy:            untyped(NoResponse((*client.Client).PutGroupPolicy)),
+	kms.OpDeleteGroupPolicy:         untyped(NoResponse((*client.Client).DeleteGroupPolicy)),
+	kms.OpGetClusterStatus:          untyped(NoRequest((*client.Client).GetClusterStatus)),
+	kms.OpListGroupsForUser:         untyped((*client.Client).ListGroupsForUser),
+	kms.OpListAttachedUserPolicies:  untyped((*client.Client).ListAttachedUserPolicies),
+	kms.OpListAttachedGroupPolicies: untyped((*client.Client).ListAttachedGroupPolicies),
+	kms.OpListAttachedRolePolicies:  untyped((*client.Client).ListAttachedRolePolicies),
+	kms.OpWhoCan:                    untyped((*client.Client).WhoCan),
+	kms.OpWhoCanAccess:              untyped((*client.Client).WhoCanAccess),
+	kms.OpDescribeAccess:            untyped((*client.Client).DescribeAccess),
+	kms.OpListAccess:                untyped((*client.Client).ListAccess),
+	kms.OpPutUserPolicy:             untyped(NoResponse((*client.Client).PutUserPolicy)),
+	kms.OpPutRolePolicy:             untyped(NoResponse((*client.Client).PutRolePolicy)),
+	kms.OpDeleteUserPolicy:          untyped(NoResponse((*client.Client).DeleteUserPolicy)),
+	kms.OpDeleteRolePolicy:          untyped(NoResponse((*client.Client).DeleteRolePolicy)),
 }

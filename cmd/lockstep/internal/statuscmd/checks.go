@@ -35,6 +35,7 @@ var checks = []struct {
 	{name: "usage of each limit", run: judgeLimits, optional: true},
 	{name: "client connections", run: judgeConnections, optional: true},
 	{name: "throttled requests", run: judgeThrottling, optional: true},
+	{name: "failing callers", run: judgeCallers, optional: true},
 	{name: "pending approvals", run: judgeApprovals, optional: true},
 	{name: "mounts that destroy without approval", run: judgeRetention, optional: true},
 	{name: "trust policies", run: plain(judgeTrust), optional: true, ownAccount: true},

@@ -1,0 +1,223 @@
+package callers
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/names"
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+const (
+	recent      = 10 * time.Minute
+	maxFailures = 3000 // records that are read
+	maxGroups   = 20   // whose successes are looked up
+	listTimeout = 5 * time.Second
+
+	minFailures  = 6   // Fewer requests may be a person's mistakes.
+	sampleSize   = 100 // successes that are read for a group
+	minRelapses  = 10  // of those, how many a failure must follow to make it intermittent
+	minThrottled = 50  // Clients retry throttled calls, so a few do no harm.
+)
+
+// List returns a reminder for each caller that worked within the last day and keeps failing, and sentences about what
+// could not be checked. The status of the nodes is optional.
+func List(r *names.Resolver, nodes []kms.NodeStatus) (findings []status.Finding, gaps []string, err error) {
+	s := &searcher{Resolver: r, nodes: nodes, deadline: time.Now().Add(listTimeout)}
+	now := s.now()
+	failures, all := s.read(query{}.failed().between(now.Add(-recent), time.Time{}), maxFailures)
+	if !all && len(failures) > 0 {
+		s.lacks(fmt.Sprintf("Only the latest %d failed calls were read, back to %s.", len(failures),
+			stamp(failures[len(failures)-1].EventTime)))
+	}
+
+	groups := slices.DeleteFunc(groupsOf(failures), func(g *group) bool {
+		return g.caller == "" || g.suspended || requests(g.failures) < minFailures
+	})
+	if len(groups) > maxGroups {
+		s.lacks(fmt.Sprintf("Only %d of %d kinds of failed calls were examined.", maxGroups, len(groups)))
+		groups = groups[:maxGroups]
+	}
+
+	for _, g := range groups {
+		s.judge(g, now)
+		if g.keepsFailing() && !s.deletedItself(g) {
+			_, _, err = s.Home()
+			name := s.short(g.caller)
+			findings = append(findings, status.CallerFails.With(kms.Printable(name), s.describe(g),
+				text.ShellWord(name)))
+		}
+	}
+	return findings, s.gaps, cmp.Or(s.err, err)
+}
+
+// group holds the failures of one caller, operation and subject, or the claims of one identity from one address.
+type group struct {
+	groupKey
+	failures  []*record // newest first
+	suspended bool
+
+	// These are set by judge.
+	success      *record // the latest comparable one within a day, or nil
+	intermittent bool
+}
+
+type groupKey struct{ caller, operation, subject, claimSource string }
+
+// groupsOf groups the failures that are not routine. Claims come last, so that strangers cannot displace the others.
+func groupsOf(failures []*record) (groups []*group) {
+	byKey, suspended := map[groupKey]*group{}, map[string]bool{}
+	for _, f := range slices.DeleteFunc(slices.Clone(failures), (*record).isRoutine) {
+		key := keyOf(f)
+		suspended[key.caller] = suspended[key.caller] || f.claim().Suspended
+		if byKey[key] == nil {
+			byKey[key] = &group{groupKey: key, suspended: suspended[key.caller]}
+			groups = append(groups, byKey[key])
+		}
+		byKey[key].failures = append(byKey[key].failures, f)
+	}
+
+	slices.SortStableFunc(groups, func(a, b *group) int {
+		return cmp.Or(min(len(a.claimSource), 1)-min(len(b.claimSource), 1), len(b.failures)-len(a.failures))
+	})
+	return groups
+}
+
+func keyOf(f *record) groupKey {
+	if f.isClaim() {
+		return groupKey{caller: f.caller(), claimSource: f.SourceIPAddress}
+	}
+	return groupKey{caller: f.caller(), operation: f.EventName, subject: f.subject()}
+}
+
+// requests counts a batch once.
+func requests(records []*record) int {
+	ids := map[string]bool{}
+	for _, r := range records {
+		ids[r.RequestID] = true
+	}
+	return len(ids)
+}
+
+// example returns the latest failure, but looks past the throttling that repeated failures cause.
+func (g *group) example() *record {
+	i := slices.IndexFunc(g.failures, func(f *record) bool { return f.ErrorCode != kms.CodeThrottled })
+	if g.claimSource == "" {
+		i = 0
+	}
+	return g.failures[max(i, 0)]
+}
+
+// sinceSuccess returns the failures that no success has followed.
+func (g *group) sinceSuccess() []*record {
+	return slices.DeleteFunc(slices.Clone(g.failures), func(f *record) bool {
+		return g.success != nil && g.success.isAfter(f)
+	})
+}
+
+func (g *group) keepsFailing() bool {
+	return g.success != nil && (g.intermittent || requests(g.sinceSuccess()) >= minFailures)
+}
+
+// judge compares a group's failures with the successes of the day before a time.
+func (s *searcher) judge(g *group, now time.Time) {
+	day := query{}.succeeded().between(now.Add(-day), time.Time{})
+	if g.claimSource != "" {
+		if s.lastSuccess(g.caller, day.at(g.claimSource)) != nil {
+			g.success = s.lastSuccess(g.caller, day)
+		}
+		return
+	}
+
+	successes, comparable := s.successes(g, day)
+	g.success = first(successes)
+	throttled := g.example().ErrorCode == kms.CodeThrottled
+	if !comparable || (requests(g.sinceSuccess()) >= minFailures && !throttled) {
+		return
+	}
+
+	relapses := map[int]bool{}
+	for _, f := range g.failures {
+		relapses[slices.IndexFunc(successes, f.isAfter)] = true
+	}
+	goesOn := now.Sub(g.failures[0].EventTime) < time.Minute
+	g.intermittent = goesOn && (len(relapses) >= minRelapses || (throttled && len(g.failures) >= minThrottled))
+}
+
+// successes returns a caller's latest successes with a group's operation and subject. If there are none, it returns
+// those with other subjects, which are not comparable.
+func (s *searcher) successes(g *group, q query) (found []*record, comparable bool) {
+	q.Principal, q.EventName = g.caller, g.operation
+	others, all := s.read(q, sampleSize)
+	found = slices.DeleteFunc(slices.Clone(others), func(r *record) bool {
+		return g.subject != "" && r.subject() != g.subject
+	})
+
+	f := g.example()
+	if len(found) == 0 && !all && f.resource() != "" {
+		found, _ = s.read(q.on(f.resource()), sampleSize)
+	}
+	if probe := f.ErrorCode == kms.CodeNotFound && f.isAboutSecret(); len(found) > 0 || probe {
+		return found, true
+	}
+	return others, false
+}
+
+// lastSuccess returns the latest call or login of a caller that matches q.
+func (s *searcher) lastSuccess(caller string, q query) *record {
+	var login *record
+	if strings.HasPrefix(local(caller), "role/") {
+		login = s.latest(q.named(kms.OpAssumeRoleWithWebIdentity.Name).on(caller))
+	}
+	q.Principal = caller
+	return newer(s.latest(q), login)
+}
+
+// deletedItself reports whether the caller looks for a secret that it has deleted.
+func (s *searcher) deletedItself(g *group) bool {
+	f := g.example()
+	if f.ErrorCode != kms.CodeNotFound || !f.isAboutSecret() {
+		return false
+	}
+	change := s.latest(changes().on(f.resource()).between(g.success.EventTime, time.Time{}))
+	return change != nil && change.caller() == g.caller
+}
+
+// describe says what fails, since when and where.
+func (s *searcher) describe(g *group) string {
+	f, failures := g.example(), g.sinceSuccess()
+	what := f.EventName
+	if g.subject != "" {
+		what += " on " + kms.Printable(g.subject)
+	}
+
+	var when string
+	switch {
+	case g.intermittent:
+		failures = g.failures
+		when = "intermittently, at least since " + stamp(failures[len(failures)-1].EventTime)
+	case g.success != nil:
+		when = "since its last success at " + stamp(g.success.EventTime)
+	default:
+		when = "and has not succeeded within a day"
+	}
+	said := fmt.Sprintf("%s fails with %s %s", what, f.ErrorCode, when)
+
+	var nodes []string
+	for _, f := range failures {
+		nodes = append(nodes, f.AdditionalEventData.Node)
+	}
+	slices.Sort(nodes)
+	if nodes = slices.Compact(nodes); len(nodes) != len(s.nodes) {
+		said += ", on " + strings.Join(nodes, ", ")
+	}
+	if g.claimSource != "" {
+		said += " (unverified: refused requests from " + g.claimSource + " name this identity)"
+	}
+	return said
+}
