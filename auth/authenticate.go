@@ -272,8 +272,15 @@ func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Sign
 	return sessionPrincipal(dir, of)
 }
 
-// longWord matches a secret that was sent as a region, for example. Every secret that Lockstep issues is longer.
-var longWord = text.Pattern(`\S{28,}`)
+var wrongRegion = text.Pattern(`valid region, not '([a-z]{2,4}(-[a-z]{2,12}){1,2}-\d)'`)
+
+// scopeReason does not repeat the message, which may quote a secret that was sent in the wrong field.
+func scopeReason(message string) string {
+	if m := wrongRegion().FindStringSubmatch(message); m != nil {
+		return "The request is signed for the region " + m[1] + ", which this node does not serve."
+	}
+	return "The signature has the wrong region, service or date, or omits a required header."
+}
 
 // signatureError converts a sigv4 error to an authentication error.
 func signatureError(err error, identity string) error {
@@ -289,7 +296,7 @@ func signatureError(err error, identity string) error {
 		case sigv4.TooOld, sigv4.TooNew:
 			kind, reason = FailureSkew, message
 		case sigv4.Scope, sigv4.Unsigned:
-			kind, reason = FailureMismatch, longWord().ReplaceAllString(message, "...")
+			kind, reason = FailureMismatch, scopeReason(message)
 		case sigv4.Mismatch:
 			kind, reason = FailureMismatch, "The signature does not match the request and the secret access key."
 		}

@@ -99,6 +99,7 @@ func TestDoctorExplainsAnExpiredSecretID(t *testing.T) {
 	}
 	c.says("audit search --principal orders --failed", stranger)
 	c.says("doctor", "!role/orders", "!failing callers")
+	c.says("doctor --caller orders", "!CAUSE", "unverified: refused requests from "+stranger)
 
 	secretID := c.secretID("--ttl 1s")
 	c.Eventually(20*time.Second, "the secret ID expires", func(context.Context) error {
@@ -127,7 +128,7 @@ func TestDoctorExplainsCallsThatDoNotArrive(t *testing.T) {
 				t.Fatal("the first login failed")
 			}
 			// A firewall before the port of the Vault API leaves no trace.
-			c.says("doctor --caller orders", "no call has arrived since", "from 127.0.0.3 (vault API", "!handshake",
+			c.says("doctor --caller orders", "The last call arrived at", "from 127.0.0.3 (vault API", "!handshake",
 				"Nothing that concerns this caller changed")
 
 			oldCA := &tls.Config{RootCAs: x509.NewCertPool()}

@@ -50,7 +50,7 @@ func TestRefusalsNameTheClaimedIdentity(t *testing.T) {
 	}{
 		"wrong secret":       {basic(carl.AccessKeyID, stray), carlARN, "secret access key is wrong"},
 		"wrong region":       {inRegion("ap-south-1"), carlARN, "ap-south-1"},
-		"secret as a region": {inRegion(stray), carlARN, "valid region"},
+		"secret as a region": {inRegion(stray), carlARN, "wrong region"},
 		"expired session":    {st.Bearer(session.SessionToken), role, "expired"},
 		"certificate":        {st.ByCertificate(st.AliceID, expired), machine, "expired"},
 		"role ARN":           {login(role), role, ""},

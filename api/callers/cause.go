@@ -67,8 +67,12 @@ func (s *searcher) explainDenial(f *record) string {
 		q.Context["kms:EncryptionContext:"+key] = []string{fmt.Sprint(value)}
 	}
 
+	if owner, _ := splitARN(q.Resource); owner != "" && owner != f.RecipientAccountID {
+		s.lacks("The deciding statement is unknown, because the policies of two accounts apply.")
+		return ""
+	}
 	a, err := (*kms.SimulateAnswer)(nil), errOtherAccount
-	if account, _ := splitARN(f.caller()); account == s.Who.Account {
+	if f.RecipientAccountID == s.Who.Account {
 		a, err = names.Call[kms.SimulateAnswer](s.Resolver, kms.OpSimulatePrincipalPolicy, q)
 	}
 	if err != nil {
@@ -78,10 +82,13 @@ func (s *searcher) explainDenial(f *record) string {
 
 	switch a.Access {
 	case kms.AccessNo:
-		return strings.TrimSpace(fmt.Sprintf("%s is denied%s. %s", call, s.reasonOf(a.Verdict), a.Warning))
+		reason := s.reasonOf(a.Verdict)
+		if q.Action == kms.OpAssumeRole.Action {
+			reason = strings.ReplaceAll(reason, "key policy", "trust policy")
+		}
+		return strings.TrimSpace(fmt.Sprintf("%s is now denied%s. %s", call, reason, a.Warning))
 	case kms.AccessYes:
-		return call + " was denied, but the policies allow it now. Either they have changed since, or the " +
-			"caller's session has its own policy."
+		return call + " was denied, but the policies allow it now, unless a session's own policy denies it."
 	}
 	return call + " was denied. The policies allow it only under a condition: " + a.Condition + "."
 }

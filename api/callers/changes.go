@@ -26,8 +26,8 @@ type Change struct {
 	Event   string    `json:"event"`
 	Subject string    `json:"subject,omitempty"`
 	By      string    `json:"by"`
-	// Outside means that the change was not made in between, but is the latest that can lead to the error.
-	Outside bool `json:"outside,omitempty"`
+	// When is "earlier" than the last success, "later" than the first failure, or "" for a change in between.
+	When string `json:"when,omitempty"`
 }
 
 func changes() query {
@@ -44,10 +44,11 @@ var (
 
 // lastingEvents lists the changes whose effect may show only long after them, by the error that they lead to.
 var lastingEvents = map[kms.Code][]*kms.Operation{
-	kms.CodeKeyDisabled:  {kms.OpDisableKey},
-	kms.CodeInvalidState: {kms.OpScheduleKeyDeletion, kms.OpDeleteImportedKeyMaterial},
-	kms.CodeIncorrectKey: {kms.OpUpdateAlias},
-	kms.CodeNotFound:     {kms.OpDeleteSecretVersions, kms.OpDestroySecretVersions, kms.OpDestroySecret},
+	kms.CodeKeyDisabled:     {kms.OpDisableKey},
+	kms.CodeInvalidState:    {kms.OpScheduleKeyDeletion, kms.OpDeleteImportedKeyMaterial},
+	kms.CodeIncorrectKey:    {kms.OpUpdateAlias},
+	kms.CodeUnauthenticated: {kms.OpDeleteAccessKey, kms.OpUpdateAccessKey, kms.OpDeleteSecretID, kms.OpRevokeSessions},
+	kms.CodeNotFound:        {kms.OpDeleteSecretVersions, kms.OpDestroySecretVersions, kms.OpDestroySecret},
 }
 
 // concerns holds what a caller's calls depend on.
@@ -58,44 +59,78 @@ type concerns struct {
 	events []string
 }
 
-// changesBetween returns the changes that concern a caller, oldest first. Without a failure, it searches until now.
-func (s *searcher) changesBetween(caller string, success, failure *record) (all []Change) {
+// changesSince returns the changes that concern a caller, those between a success and the next failure first. The
+// failure may be nil. The refusal is any request that a change before the success might explain, or nil.
+func (s *searcher) changesSince(caller string, success, failure, refusal *record) (all []Change) {
 	q := changes().between(success.EventTime.Add(-clockSlack), time.Time{})
-	if failure != nil {
-		q.to = failure.EventTime.Add(clockSlack)
+	var found []*record
+	if failure != nil { // Later changes must not displace those in between.
+		end := failure.EventTime.Add(clockSlack)
+		found = s.readChanges(q.between(end.Add(time.Millisecond), time.Time{}))
+		q.to = end
 	}
-	found, complete := s.read(q, maxChanges)
-	if !complete && len(found) > 0 {
-		s.lacks("There were too many changes to read those before " + stamp(found[len(found)-1].EventTime) + ".")
-	}
+	found = append(found, s.readChanges(q)...)
 
 	c := s.concernsOf(caller, success, failure)
-	found = slices.DeleteFunc(found, func(r *record) bool { return !r.isBetween(success, failure) || !c.include(r) })
-	if r := s.lastingChange(failure); r != nil && !r.isBetween(success, failure) {
-		all = append(all, s.changeOf(r))
-		all[0].Outside = true
+	add := func(r *record, when string) {
+		change := s.changeOf(r, when)
+		same := func(other Change) bool {
+			other.Time = change.Time
+			return other == change
+		}
+		if !slices.ContainsFunc(all, same) {
+			all = append(all, change)
+		}
 	}
-	for _, r := range slices.Backward(found) {
-		all = append(all, s.changeOf(r))
+	for _, r := range found {
+		switch {
+		case !r.follows(success) || !c.include(r):
+		case failure != nil && r.follows(failure):
+			add(r, "later")
+		default:
+			add(r, "")
+		}
 	}
+	if r := s.lastingChange(caller, refusal); r != nil && !r.follows(success) {
+		add(r, "earlier")
+	}
+
+	rank := func(c Change) string { return fmt.Sprint(c.Event == nodeStarted, c.When) }
+	slices.SortStableFunc(all, func(a, b Change) int { return cmp.Compare(rank(a), rank(b)) })
 	return all
 }
 
-func (r *record) isBetween(success, failure *record) bool {
-	compare := r.compareState
-	if r.EventName == nodeStarted {
-		compare = func(other *record) int { return r.EventTime.Compare(other.EventTime) }
+func (s *searcher) readChanges(q query) []*record {
+	found, all := s.read(q, maxChanges)
+	if !all && len(found) > 0 {
+		s.lacks(fmt.Sprintf("There were too many changes to read those from %s to %s.", stamp(q.from),
+			stamp(found[len(found)-1].EventTime)))
 	}
-	return compare(success) > 0 && (failure == nil || compare(failure) <= 0)
+	return found
 }
 
-func (s *searcher) lastingChange(failure *record) (change *record) {
-	if failure == nil {
+// follows reports whether a change took effect after a call.
+func (r *record) follows(call *record) bool {
+	if r.EventName == nodeStarted {
+		return r.isAfter(call)
+	}
+	return r.compareState(call) > 0
+}
+
+// lastingChange returns the latest change that can lead to a refusal, or nil.
+func (s *searcher) lastingChange(caller string, refusal *record) (change *record) {
+	if refusal == nil {
 		return nil
 	}
-	for _, op := range lastingEvents[failure.ErrorCode] {
-		for _, resource := range failure.Resources {
-			change = newer(change, s.latest(changes().named(op.Name).on(resource.ARN)))
+	arn := refusal.resource()
+	if refusal.isClaim() {
+		arn = caller
+	}
+
+	q := changes().on(arn)
+	for _, op := range lastingEvents[refusal.ErrorCode] {
+		if q.Resource != "" {
+			change = newer(change, s.latest(q.named(op.Name)))
 		}
 	}
 	return change
@@ -189,12 +224,25 @@ func unlessDeleted(err error) error {
 	return err
 }
 
+// include reports whether a change concerns the caller. It must get the newest first, because it learns from each
+// which group or policy the caller had before.
 func (c *concerns) include(r *record) bool {
+	if !c.match(r) {
+		return false
+	}
+	if r.EventSource == kms.OpGetUser.Source {
+		c.arns = append(c.arns, r.resource(), r.parameter("policyArn"))
+	}
+	return true
+}
+
+func (c *concerns) match(r *record) bool {
+	formerKey := func(arn string) bool { return local(arn) == "key/"+r.parameter("previousKeyId") }
 	account, name := splitARN(c.caller)
 	switch {
 	case r.EventSource == kms.OpAssumeRole.Source, strings.HasSuffix(r.EventName, "OwnSession"):
 		return false
-	case slices.Contains(c.events, r.EventName):
+	case slices.Contains(c.events, r.EventName), slices.ContainsFunc(c.arns, formerKey):
 		return true
 	case r.isAboutSecret(): // Its second resource is a key, which many secrets share.
 		return slices.Contains(c.arns, r.resource()) && (r.EventName != kms.OpPutSecret.Name || r.caller() != c.caller)
@@ -210,8 +258,8 @@ func (c *concerns) include(r *record) bool {
 	})
 }
 
-func (s *searcher) changeOf(r *record) Change {
-	c := Change{Time: r.EventTime, Event: r.EventName, Subject: cmp.Or(r.subject(), r.parameter("name")),
+func (s *searcher) changeOf(r *record, when string) Change {
+	c := Change{Time: r.EventTime, Event: r.EventName, Subject: cmp.Or(r.subject(), r.parameter("name")), When: when,
 		By: cmp.Or(s.short(r.UserIdentity.ARN), r.UserIdentity.PrincipalID, "holders of key shares")}
 	alias := r.parameter("aliasName")
 	detail := cmp.Or(r.parameter("accessKeyId"), r.parameter("policyName"), local(r.parameter("policyArn")))
@@ -220,6 +268,8 @@ func (s *searcher) changeOf(r *record) Change {
 		c.Subject = "(it may have another configuration)"
 	case r.parameter("previousKeyId") != "":
 		c.Subject = fmt.Sprintf("%s from key/%s to %s", alias, r.parameter("previousKeyId"), local(r.resource()))
+	case strings.HasSuffix(r.EventName, "Account"):
+		c.Subject, _ = splitARN(r.resource())
 	case alias != "":
 		c.Subject = alias
 	case r.RequestParameters["versionsOnly"] == true:

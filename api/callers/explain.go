@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/names"
@@ -12,10 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const (
-	explainTimeout = 30 * time.Second
-	maxExplained   = 8 // groups of one caller's failures
-)
+const explainTimeout = 30 * time.Second
 
 // Explanation says why the calls of one identity fail, or since when they have not arrived.
 type Explanation struct {
@@ -31,12 +29,12 @@ type Explanation struct {
 
 	Cause       string   `json:"cause,omitempty"`
 	Differences []string `json:"differences,omitempty"` // between the failure and LastSuccess
-	// Connections describes what has come from the caller's address since its last call, without naming it.
-	Connections []string `json:"connections,omitempty"`
-	Changes     []Change `json:"changes,omitempty"`
-	AlsoFailing []string `json:"also_failing,omitempty"`
-	Advice      string   `json:"advice,omitempty"`
-	NotChecked  []string `json:"not_checked,omitempty"`
+	// Connections describes what has come from the caller's address recently, without naming it.
+	Connections   []string `json:"connections,omitempty"`
+	Changes       []Change `json:"changes,omitempty"`
+	OtherFailures []string `json:"other_failures,omitempty"`
+	Advice        string   `json:"advice,omitempty"`
+	NotChecked    []string `json:"not_checked,omitempty"`
 }
 
 // Call is one audited call.
@@ -54,7 +52,7 @@ func callOf(r *record) *Call {
 	if r == nil {
 		return nil
 	}
-	return &Call{r.EventTime, r.EventName, r.ErrorCode, r.SourceIPAddress, r.AdditionalEventData.Door,
+	return &Call{r.EventTime, r.EventName, r.ErrorCode, r.SourceIPAddress, r.api(),
 		r.AdditionalEventData.Node, r.RequestID}
 }
 
@@ -65,7 +63,10 @@ type explainer struct {
 	statusErr error // why the status of the nodes is unknown
 }
 
-var requestID = text.Pattern(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+var (
+	requestID   = text.Pattern(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+	identityARN = text.Pattern(`^arn:[^:]*:iam:`)
+)
 
 // Explain examines a caller. The name is a principal as in an audit search, or the ID of one of its requests.
 func Explain(r *names.Resolver, name string) (*Explanation, error) {
@@ -83,7 +84,7 @@ func Explain(r *names.Resolver, name string) (*Explanation, error) {
 		return nil, err
 	}
 	e.explain(who, asked)
-	e.NotChecked = e.gaps
+	e.Advice, e.NotChecked = strings.TrimSpace(e.Advice), e.gaps
 	return &e.Explanation, e.err
 }
 
@@ -125,111 +126,137 @@ func (e *explainer) explain(who query, asked *record) {
 	now := e.now()
 	calls, _ := e.read(who, 200)
 	success := e.latest(who.succeeded())
-	last := newer(first(slices.DeleteFunc(slices.Clone(calls), (*record).isClaim)), success)
 	e.Caller = who.Principal
-	if known := cmp.Or(last, first(calls)); known != nil {
-		e.Caller = cmp.Or(known.caller(), e.Caller)
-	}
-	if who.Principal == e.Caller { // A search for a role does not find its logins.
+	if known := cmp.Or(success, first(calls)); known != nil && !identityARN().MatchString(e.Caller) {
+		e.Caller = known.caller()
+	} else if e.Caller != "" { // A search for a role does not find its logins.
 		success = e.lastSuccess(e.Caller, query{}.succeeded())
-		last = newer(last, success)
+	}
+	last := newer(first(slices.DeleteFunc(slices.Clone(calls), (*record).isClaim)), success)
+	if last == nil && len(calls) == 0 {
+		e.Summary = "No call of this caller was found."
+		e.Advice = "If the application gets an error with a request ID, run 'lockstep doctor --caller REQUEST-ID'."
+		return
 	}
 
-	if g := e.choose(who, asked, cmp.Or(last, first(calls)), now); g != nil {
-		e.explainFailure(who, g, asked == nil)
-	} else {
-		e.explainSilence(last, success, now)
-	}
-	if last != nil {
+	g := e.choose(e.recentFailures(who, cmp.Or(last, first(calls))), asked, success, now)
+	var refusal *record
+	if last != nil && (g == nil || now.Sub(g.failures[0].EventTime) > time.Minute) {
 		e.addLastCalls(append([]*record{last}, calls...))
-		e.addConnections(last)
+		refusal = e.addConnections(last)
+	}
+	if g != nil {
+		e.explainFailure(who, g, asked, success)
+	} else if last != nil {
+		e.explainSilence(last, success, refusal, now)
+	}
+
+	if r := first(slices.DeleteFunc(calls, func(r *record) bool { return !r.hasFailedItems() })); r != nil {
+		e.OtherFailures = append(e.OtherFailures, fmt.Sprintf("%s failed for some items of a batch at %s", r.EventName,
+			stamp(r.EventTime)))
 	}
 }
 
-// choose returns the failures that most need an explanation, or nil if none are current.
-func (e *explainer) choose(who query, asked, last *record, now time.Time) *group {
-	if last == nil {
-		return nil
+// recentFailures returns the failures around and after a call.
+func (e *explainer) recentFailures(who query, last *record) []*record {
+	since := last.EventTime.Add(-recent)
+	failures := e.failures(who, since)
+	if who.Principal == e.Caller || e.Caller == "" {
+		return failures
 	}
-	failures, _ := e.read(who.failed().between(last.EventTime.Add(-recent), time.Time{}), 1000)
+	// A claim has only the identity's ARN, not its access key or session.
+	return append(slices.DeleteFunc(failures, (*record).isClaim),
+		slices.DeleteFunc(e.failures(by(e.Caller), since), func(f *record) bool { return !f.isClaim() })...)
+}
+
+// choose returns the failures that most need an explanation, or nil. It lists the others.
+func (e *explainer) choose(failures []*record, asked, success *record, now time.Time) (chosen *group) {
 	groups := groupsOf(failures)
 	if asked != nil && asked.ErrorCode != "" {
-		g := &group{groupKey: keyOf(asked), failures: []*record{asked}}
-		if i := slices.IndexFunc(groups, func(other *group) bool { return other.groupKey == g.groupKey }); i >= 0 {
+		chosen = &group{groupKey: keyOf(asked), failures: []*record{asked}}
+		if i := slices.IndexFunc(groups, func(g *group) bool { return g.groupKey == chosen.groupKey }); i >= 0 {
 			e.judge(groups[i], now)
-			g.intermittent = groups[i].intermittent
+			chosen.intermittent = groups[i].intermittent
 		}
-		return g
-	}
-	if len(groups) > maxExplained {
-		e.lacks(fmt.Sprintf("Only %d of %d kinds of failed calls were examined.", maxExplained, len(groups)))
-		groups = groups[:maxExplained]
+		return chosen
 	}
 
-	var worked, never []*group
+	groups = e.bound(groups)
+	best := 0
 	for _, g := range groups {
 		e.judge(g, now)
 		if g.claimSource != "" && g.example().isLogin() && g.success != nil { // Earlier sessions outlive logins.
 			g.success = e.latest(query{}.succeeded().named(g.example().EventName).on(g.caller))
 		}
-		switch {
-		case g.success == nil:
-			never = append(never, g)
+		if urgency := g.urgency(success); urgency > best {
+			chosen, best = g, urgency
+		}
+	}
+
+	for _, g := range groups {
+		switch f := g.example(); {
+		case g == chosen:
 		case g.intermittent || len(g.sinceSuccess()) > 0:
-			worked = append(worked, g)
+			e.OtherFailures = append(e.OtherFailures, e.describe(g))
+		default:
+			e.OtherFailures = append(e.OtherFailures, fmt.Sprintf("%s failed with %s at %s, request %s%s", f.EventName,
+				f.ErrorCode, stamp(f.EventTime), f.RequestID, g.doubt()))
 		}
 	}
-	current := append(worked, never...)
-	if len(current) == 0 {
-		if len(failures) > 0 {
-			f := failures[0]
-			e.Advice = fmt.Sprintf("The latest failure was %s with %s at %s. To examine it, run 'lockstep doctor "+
-				"--caller %s'.", f.EventName, f.ErrorCode, stamp(f.EventTime), text.ShellWord(f.RequestID))
-		}
-		return nil
-	}
-	for _, g := range current[1:] {
-		e.AlsoFailing = append(e.AlsoFailing, e.describe(g))
-	}
-	return current[0]
+	return chosen
 }
 
-func (e *explainer) explainFailure(who query, g *group, current bool) {
+// urgency is 0 for failures that do not show that the caller is broken, given its last success of any kind.
+func (g *group) urgency(success *record) int {
+	f := g.example()
+	switch {
+	case g.keepsFailing():
+		return 3
+	case g.success != nil && len(g.sinceSuccess()) > 0:
+		return 2
+	case success == nil, g.success == nil && f.isAfter(success) && !f.mayBeProbe() && !f.isClaim():
+		return 1
+	}
+	return 0
+}
+
+func (e *explainer) explainFailure(who query, g *group, asked, anySuccess *record) {
 	failure := g.example()
-	who = who.failed()
-	if who.ErrorCode = string(failure.ErrorCode); g.claimSource != "" {
-		who = who.at(g.claimSource)
-	} else {
-		who = who.named(g.operation).on(failure.resource())
+	if g.claimSource != "" {
+		who = by(g.caller).at(g.claimSource)
+	} else if who = who.named(g.operation); g.subject != "" {
+		who = who.on(failure.resource())
 	}
+	who.ErrorCode = string(failure.ErrorCode)
 
-	began := failure
+	// The first failure is the first since the last success, unless successes go on.
+	from := failure.EventTime.Add(-day)
+	success := e.successBefore(g, failure)
+	if success != nil && !g.intermittent {
+		from = success.EventTime
+	}
+	began := e.earliest(who.between(from, time.Time{}), failure)
 	if g.intermittent {
-		began = e.earliest(who.between(failure.EventTime.Add(-day), time.Time{}), failure)
-	}
-	success := e.successBefore(g, began)
-	if !g.intermittent {
-		from := failure.EventTime.Add(-day)
-		if success != nil {
-			from = success.EventTime
-		}
-		began = e.earliest(who.between(from, time.Time{}), failure)
+		success = e.successBefore(g, began)
 	}
 
-	if current {
-		e.Summary = e.describe(g) + "."
+	e.Caller, e.Unverified, e.Cause = g.caller, failure.isClaim(), e.causeOf(failure)
+	e.Summary = e.describe(g) + "."
+	if failure == asked {
+		e.Summary = fmt.Sprintf("%s failed with %s at %s%s.", failure.EventName, failure.ErrorCode,
+			stamp(failure.EventTime), g.doubt())
+	}
+	e.LastSuccess, e.FirstFailure = callOf(success), callOf(began)
+
+	if success != nil {
+		e.Differences = differences(success, failure)
 	} else {
-		e.Summary = fmt.Sprintf("%s failed with %s at %s.", failure.EventName, failure.ErrorCode,
-			stamp(failure.EventTime))
+		e.Advice = "No earlier success of this call was found. "
 	}
-	e.Unverified, e.LastSuccess, e.FirstFailure = failure.isClaim(), callOf(success), callOf(began)
-	e.Cause = e.causeOf(failure)
-	if success == nil {
-		e.Advice = "No earlier success of this call was found, so there is nothing to compare it with."
-		return
+	if success = cmp.Or(success, anySuccess); success != nil {
+		e.addChanges(success, began, failure, "Unless something has expired or an outside service is down, that "+
+			"points to the application's own deployment.")
 	}
-	e.Differences = differences(success, failure)
-	e.addChanges(success, began, "That points to the application's own deployment.")
 }
 
 // successBefore returns the last success that can be compared with a failure.
@@ -245,20 +272,12 @@ func (e *explainer) successBefore(g *group, failure *record) *record {
 	return e.lastSuccess(g.caller, q)
 }
 
-func (e *explainer) explainSilence(last, success *record, now time.Time) {
-	if last == nil {
-		e.Summary = "The audit log has no call of this caller."
-		e.Advice = "Check the application's address and credentials. If it gets an error with a request ID, run " +
-			"'lockstep doctor --caller REQUEST-ID'."
-		return
-	}
-
-	e.Summary = fmt.Sprintf("No failure is current, but no call has arrived since %s, %s ago.", stamp(last.EventTime),
-		max(0, now.Sub(last.EventTime)).Round(time.Second))
+func (e *explainer) explainSilence(last, success, refusal *record, now time.Time) {
+	e.Summary = fmt.Sprintf("No recorded call keeps failing. The last call arrived at %s, %s ago.",
+		stamp(last.EventTime), max(0, now.Sub(last.EventTime)).Round(time.Second))
 	if success != nil {
-		e.LastSuccess = callOf(success)
-		e.addChanges(success, nil, "If the application should be calling, check that it runs, and that it can reach "+
-			"the port of its API.")
+		e.addChanges(success, nil, refusal, "If the application reports errors, its calls no longer arrive under "+
+			"this name. Check its credentials, its CA file, and that it can reach the port of its API.")
 	}
 }
 
@@ -267,42 +286,36 @@ func (e *explainer) explainStranger(r *record) {
 	if r.ErrorCode != "" {
 		e.FirstFailure, e.Cause = callOf(r), firstSentence(r.ErrorMessage)
 	}
-	e.Advice = "Its credentials may be deleted, or belong to another cluster. To see who has called from its " +
-		"address, run 'lockstep audit search --source " + text.ShellWord(r.SourceIPAddress) + "'."
+	if r.ErrorCode == kms.CodeUnauthenticated {
+		e.Advice = "Its credentials may be deleted, or belong to another cluster. To see who has called from its " +
+			"address, run 'lockstep audit search --source " + text.ShellWord(r.SourceIPAddress) + "'."
+	}
 }
 
 // addChanges never advises to undo a change, which may be the response to a leak.
-func (e *explainer) addChanges(success, failure *record, otherwise string) {
-	e.Changes = e.changesBetween(e.Caller, success, failure)
-	advice := "Nothing that concerns this caller changed in Lockstep since its last success. " + otherwise
+func (e *explainer) addChanges(success, failure, refusal *record, otherwise string) {
+	e.Changes = e.changesSince(e.Caller, success, failure, refusal)
 	switch {
 	case len(e.Changes) > 0:
-		advice = "Before you undo a change, ask the person who made it: it may be the response to a leak."
+		e.Advice += "Before you undo a change, ask the person who made it: it may be the response to a leak."
 	case len(e.gaps) > 0:
-		advice = "No change that concerns this caller was found in the records that could be searched."
-	case failure != nil:
-		advice = "Nothing that concerns this caller changed in Lockstep in between. " + otherwise
+		e.Advice += "No change that concerns this caller was found in the records that could be searched."
+	default:
+		e.Advice += "Nothing that concerns this caller changed in Lockstep since its last success. " + otherwise
 	}
-	if e.Advice != "" {
-		advice += " " + e.Advice
-	}
-	e.Advice = advice
 }
 
 func (e *explainer) addLastCalls(calls []*record) {
 	for _, r := range calls {
-		sameAPI := func(c *Call) bool { return c.API == r.AdditionalEventData.Door }
+		sameAPI := func(c *Call) bool { return c.API == r.api() }
 		if !r.isClaim() && !slices.ContainsFunc(e.LastCalls, sameAPI) {
 			e.LastCalls = append(e.LastCalls, callOf(r))
 		}
 	}
 }
 
-// addConnections looks for attempts that ended before the node knew who made them.
-func (e *explainer) addConnections(last *record) {
-	if e.FirstFailure != nil && !e.FirstFailure.Time.Before(last.EventTime) && !e.Unverified {
-		return
-	}
+// addConnections looks for attempts that ended before the node knew who made them. It returns the latest refusal.
+func (e *explainer) addConnections(last *record) *record {
 	if e.statusErr != nil {
 		e.lacks("Failed TLS handshakes need the permission " + kms.OpGetClusterStatus.Action + ".")
 	}
@@ -318,9 +331,14 @@ func (e *explainer) addConnections(last *record) {
 		}
 	}
 
-	refused, _ := e.read(query{}.failed().at(source).between(last.EventTime, time.Time{}), 200)
-	if r := first(slices.DeleteFunc(refused, func(r *record) bool { return r.caller() != "" })); r != nil {
+	// Another instance of the application may still succeed.
+	q := query{}.at(source).between(last.EventTime.Add(-time.Minute), time.Time{})
+	q.ErrorCode = string(kms.CodeUnauthenticated)
+	refused, _ := e.read(q, 200)
+	r := first(slices.DeleteFunc(refused, func(r *record) bool { return r.caller() != "" }))
+	if r != nil {
 		e.Connections = append(e.Connections, fmt.Sprintf("A request from %s without a known identity failed with %s "+
 			"at %s.", source, r.ErrorCode, stamp(r.EventTime)))
 	}
+	return r
 }

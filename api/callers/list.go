@@ -15,9 +15,8 @@ import (
 
 const (
 	recent      = 10 * time.Minute
-	maxFailures = 3000 // records that are read
-	maxGroups   = 20   // whose successes are looked up
-	listTimeout = 5 * time.Second
+	maxGroups   = 50 // whose successes are looked up
+	listTimeout = 3 * time.Second
 
 	minFailures  = 6   // Fewer requests may be a person's mistakes.
 	sampleSize   = 100 // successes that are read for a group
@@ -30,23 +29,14 @@ const (
 func List(r *names.Resolver, nodes []kms.NodeStatus) (findings []status.Finding, gaps []string, err error) {
 	s := &searcher{Resolver: r, nodes: nodes, deadline: time.Now().Add(listTimeout)}
 	now := s.now()
-	failures, all := s.read(query{}.failed().between(now.Add(-recent), time.Time{}), maxFailures)
-	if !all && len(failures) > 0 {
-		s.lacks(fmt.Sprintf("Only the latest %d failed calls were read, back to %s.", len(failures),
-			stamp(failures[len(failures)-1].EventTime)))
-	}
-
-	groups := slices.DeleteFunc(groupsOf(failures), func(g *group) bool {
-		return g.caller == "" || g.suspended || requests(g.failures) < minFailures
+	failures := slices.DeleteFunc(s.failures(query{}, now.Add(-recent)), func(f *record) bool {
+		return f.caller() == "" || f.claim().Suspended
 	})
-	if len(groups) > maxGroups {
-		s.lacks(fmt.Sprintf("Only %d of %d kinds of failed calls were examined.", maxGroups, len(groups)))
-		groups = groups[:maxGroups]
-	}
 
-	for _, g := range groups {
+	groups := slices.DeleteFunc(groupsOf(failures), func(g *group) bool { return requests(g.failures) < minFailures })
+	for _, g := range s.bound(groups) {
 		s.judge(g, now)
-		if g.keepsFailing() && !s.deletedItself(g) {
+		if g.keepsFailing() && !s.isIntended(g) {
 			_, _, err = s.Home()
 			name := s.short(g.caller)
 			findings = append(findings, status.CallerFails.With(kms.Printable(name), s.describe(g),
@@ -56,11 +46,18 @@ func List(r *names.Resolver, nodes []kms.NodeStatus) (findings []status.Finding,
 	return findings, s.gaps, cmp.Or(s.err, err)
 }
 
+func (s *searcher) bound(groups []*group) []*group {
+	if len(groups) > maxGroups {
+		s.lacks(fmt.Sprintf("Only %d of %d kinds of failed calls were examined: 'lockstep audit search --failed' "+
+			"shows all.", maxGroups, len(groups)))
+	}
+	return groups[:min(len(groups), maxGroups)]
+}
+
 // group holds the failures of one caller, operation and subject, or the claims of one identity from one address.
 type group struct {
 	groupKey
-	failures  []*record // newest first
-	suspended bool
+	failures []*record // newest first
 
 	// These are set by judge.
 	success      *record // the latest comparable one within a day, or nil
@@ -69,14 +66,29 @@ type group struct {
 
 type groupKey struct{ caller, operation, subject, claimSource string }
 
-// groupsOf groups the failures that are not routine. Claims come last, so that strangers cannot displace the others.
+// groupsOf groups the failures that are not routine. A caller's few failures with each of several subjects form one
+// group. Claims come last, so that strangers cannot displace the others.
 func groupsOf(failures []*record) (groups []*group) {
-	byKey, suspended := map[groupKey]*group{}, map[string]bool{}
-	for _, f := range slices.DeleteFunc(slices.Clone(failures), (*record).isRoutine) {
+	failures = slices.DeleteFunc(slices.Clone(failures), (*record).isRoutine)
+	counts, subjects := map[groupKey]int{}, map[groupKey]int{}
+	for _, f := range failures {
+		counts[keyOf(f)]++
+	}
+	for key, n := range counts {
+		if key.subject = ""; n < minFailures {
+			subjects[key]++
+		}
+	}
+
+	byKey := map[groupKey]*group{}
+	for _, f := range failures {
 		key := keyOf(f)
-		suspended[key.caller] = suspended[key.caller] || f.claim().Suspended
+		wide := groupKey{caller: key.caller, operation: key.operation}
+		if counts[key] < minFailures && subjects[wide] > 2 && !f.isClaim() && !f.mayBeProbe() {
+			key = wide
+		}
 		if byKey[key] == nil {
-			byKey[key] = &group{groupKey: key, suspended: suspended[key.caller]}
+			byKey[key] = &group{groupKey: key}
 			groups = append(groups, byKey[key])
 		}
 		byKey[key].failures = append(byKey[key].failures, f)
@@ -137,7 +149,7 @@ func (s *searcher) judge(g *group, now time.Time) {
 	successes, comparable := s.successes(g, day)
 	g.success = first(successes)
 	throttled := g.example().ErrorCode == kms.CodeThrottled
-	if !comparable || (requests(g.sinceSuccess()) >= minFailures && !throttled) {
+	if !throttled && (!comparable || g.subject != g.example().subject() || g.keepsFailing()) {
 		return
 	}
 
@@ -162,7 +174,7 @@ func (s *searcher) successes(g *group, q query) (found []*record, comparable boo
 	if len(found) == 0 && !all && f.resource() != "" {
 		found, _ = s.read(q.on(f.resource()), sampleSize)
 	}
-	if probe := f.ErrorCode == kms.CodeNotFound && f.isAboutSecret(); len(found) > 0 || probe {
+	if len(found) > 0 || f.mayBeProbe() {
 		return found, true
 	}
 	return others, false
@@ -178,35 +190,39 @@ func (s *searcher) lastSuccess(caller string, q query) *record {
 	return newer(s.latest(q), login)
 }
 
-// deletedItself reports whether the caller looks for a secret that it has deleted.
-func (s *searcher) deletedItself(g *group) bool {
-	f := g.example()
-	if f.ErrorCode != kms.CodeNotFound || !f.isAboutSecret() {
+// isIntended reports whether the caller was suspended, or looks for a secret that it may have deleted itself.
+func (s *searcher) isIntended(g *group) bool {
+	since := changes().between(g.success.EventTime, time.Time{})
+	if f := g.example(); f.mayBeProbe() {
+		change := s.latest(since.on(f.resource()))
+		if (change == nil && s.silent) || (change != nil && change.caller() == g.caller) {
+			return true
+		}
+	}
+	suspension := s.latest(since.named(kms.OpSuspendAccess.Name).on(g.caller))
+	if suspension == nil {
 		return false
 	}
-	change := s.latest(changes().on(f.resource()).between(g.success.EventTime, time.Time{}))
-	return change != nil && change.caller() == g.caller
+	return newer(suspension, s.latest(since.named(kms.OpResumeAccess.Name).on(g.caller))) == suspension
 }
 
 // describe says what fails, since when and where.
 func (s *searcher) describe(g *group) string {
 	f, failures := g.example(), g.sinceSuccess()
-	what := f.EventName
+	said := f.EventName
 	if g.subject != "" {
-		what += " on " + kms.Printable(g.subject)
+		said += " on " + kms.Printable(g.subject)
 	}
+	said += " fails with " + string(f.ErrorCode)
 
-	var when string
-	switch {
-	case g.intermittent:
+	if g.intermittent || len(failures) == 0 {
 		failures = g.failures
-		when = "intermittently, at least since " + stamp(failures[len(failures)-1].EventTime)
-	case g.success != nil:
-		when = "since its last success at " + stamp(g.success.EventTime)
-	default:
-		when = "and has not succeeded within a day"
+		said += " intermittently"
 	}
-	said := fmt.Sprintf("%s fails with %s %s", what, f.ErrorCode, when)
+	said += " since " + stamp(failures[len(failures)-1].EventTime)
+	if g.intermittent || g.success == nil || g.success.EventTime.Before(s.horizon) {
+		said += " or earlier"
+	}
 
 	var nodes []string
 	for _, f := range failures {
@@ -216,8 +232,12 @@ func (s *searcher) describe(g *group) string {
 	if nodes = slices.Compact(nodes); len(nodes) != len(s.nodes) {
 		said += ", on " + strings.Join(nodes, ", ")
 	}
-	if g.claimSource != "" {
-		said += " (unverified: refused requests from " + g.claimSource + " name this identity)"
+	return said + g.doubt()
+}
+
+func (g *group) doubt() string {
+	if g.claimSource == "" {
+		return ""
 	}
-	return said
+	return " (unverified: refused requests from " + g.claimSource + " name this identity)"
 }

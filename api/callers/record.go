@@ -58,6 +58,14 @@ func (r *record) parameter(name string) string {
 	return text
 }
 
+func (r *record) api() string { return cmp.Or(r.AdditionalEventData.Door, "unknown") }
+
+// hasFailedItems reports whether the record is that of a batch that succeeded only in part.
+func (r *record) hasFailedItems() bool {
+	failed, _ := r.RequestParameters["failed"].(float64)
+	return failed > 0 && r.ErrorCode == ""
+}
+
 func (r *record) resource() string {
 	if len(r.Resources) == 0 {
 		return ""
@@ -109,9 +117,15 @@ var routineErrors = []kms.Code{kms.CodeAlreadyExists, kms.CodeConflict, kms.Code
 // isRoutine reports whether a failure is part of normal work, or is one that clients retry on another node.
 func (r *record) isRoutine() bool {
 	failedCheckAndSet := r.ErrorCode == kms.CodeInvalidState && strings.HasPrefix(r.ErrorMessage, "The newest version")
+	nameLookup := r.EventName == kms.OpGetUser.Name || r.EventName == kms.OpGetRole.Name
+	damaged := r.ErrorCode == kms.CodeUnavailable && r.resource() != ""
 	return failedCheckAndSet || slices.Contains(routineErrors, r.ErrorCode) ||
-		r.ErrorCode.Class() == kms.ClassUnavailable || r.AdditionalEventData.Door == kms.ConsoleDoor
+		(nameLookup && r.ErrorCode == kms.CodeNotFound) ||
+		(r.ErrorCode.Class() == kms.ClassUnavailable && !damaged) || r.AdditionalEventData.Door == kms.ConsoleDoor
 }
+
+// mayBeProbe reports whether the call asked for a secret that does not exist, which many applications expect.
+func (r *record) mayBeProbe() bool { return r.ErrorCode == kms.CodeNotFound && r.isAboutSecret() }
 
 // splitARN returns the account and the resource of an ARN. Other text is taken for a resource.
 func splitARN(arn string) (account, resource string) {

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +20,9 @@ import (
 )
 
 const (
-	day      = 24 * time.Hour
-	maxPages = 12 // of one search; a page is short if a node runs out of time
+	day         = 24 * time.Hour
+	maxFailures = 3000 // records that are read
+	maxPages    = 12   // of one search; a page is short if a node runs out of time
 )
 
 // searcher searches the audit log. After an error or the deadline, it finds nothing more.
@@ -28,12 +30,14 @@ type searcher struct {
 	*names.Resolver
 	nodes    []kms.NodeStatus
 	deadline time.Time
+	horizon  time.Time // how far back the failures were read
+	silent   bool      // A node's records are missing.
 
 	gaps []string // sentences about what could not be checked
 	err  error
 }
 
-// query is a search with the constraints that all searches here have.
+// query builds an audit search.
 type query struct {
 	kms.LookupEventsRequest
 	from, to time.Time // zero for an open end
@@ -64,8 +68,11 @@ func (q query) at(source string) query {
 	return q
 }
 
+// on ignores the ARN of an alias, which the node would replace with its current key.
 func (q query) on(arn string) query {
-	q.Resource = arn
+	if !strings.HasPrefix(local(arn), kms.AliasPrefix) {
+		q.Resource = arn
+	}
 	return q
 }
 
@@ -96,11 +103,9 @@ func (s *searcher) read(q query, limit int) (found []*record, all bool) {
 		}
 		q.Limit = min(limit-len(found), 1000)
 		page, err := names.Call[kms.LookupEventsAnswer](s.Resolver, kms.OpLookupEvents, &q.LookupEventsRequest)
-		if s.err = err; phrase.IsOlderNode(err, phrase.UnknownParameter) {
-			s.err = errors.New("this check requires nodes that run release 9 or later")
-		}
 		if err != nil {
-			break
+			s.fail(q, err)
+			return found, false
 		}
 
 		s.noteGaps(q, page)
@@ -116,8 +121,30 @@ func (s *searcher) read(q query, limit int) (found []*record, all bool) {
 			return found, q.Marker == ""
 		}
 	}
-	s.lacks("The audit search took too long, and was stopped early.")
+	s.lacks("The audit search was stopped early. It took too long, or some nodes still run release 8.")
 	return found, false
+}
+
+func (s *searcher) fail(q query, err error) {
+	switch class := kms.CodeOf(err).Class(); {
+	case phrase.IsOlderNode(err, phrase.UnknownParameter):
+		s.err = errors.New("this check requires nodes that run release 9 or later")
+	case q.Resource != "" && (class == kms.ClassInvalid || class == kms.ClassNotFound): // A caller chose this name.
+		s.lacks("The records of " + kms.Printable(q.Resource) + " could not be searched.")
+	default:
+		s.err = err
+	}
+}
+
+// failures returns the latest failed calls since a time.
+func (s *searcher) failures(q query, since time.Time) []*record {
+	found, all := s.read(q.failed().between(since, time.Time{}), maxFailures)
+	if !all && len(found) > 0 {
+		since = found[len(found)-1].EventTime
+		s.lacks(fmt.Sprintf("Only the latest %d failed calls were read, back to %s.", len(found), stamp(since)))
+	}
+	s.horizon = since
+	return found
 }
 
 // latest returns the newest record, or nil.
@@ -175,6 +202,7 @@ func (s *searcher) noteGaps(q query, page *kms.LookupEventsAnswer) {
 		return
 	}
 
+	s.silent = true
 	missing := page.UnreadableNodes
 	for _, n := range s.nodes {
 		if !n.Member.Healthy || n.Member.Sealed {

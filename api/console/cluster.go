@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/api/callers"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -34,18 +33,6 @@ func showCluster(v *visit) error {
 	v.Data["Keys"], v.Data["Healthy"], v.Data["Charts"] = keys, healthy, hourCharts(s.Minutes)
 	v.Data["Seal"] = v.door.Node.SealStatus()
 	return nil
-}
-
-func addFailingCallers(v *visit, s *kms.ClusterStatusAnswer) {
-	findings, gaps, err := callers.List(v.names(), s.Nodes)
-	if err != nil {
-		gaps = []string{kms.AsError(err).Message}
-	}
-
-	s.Findings = append(s.Findings, status.Render(findings)...)
-	if len(gaps) > 0 {
-		s.Unchecked = append(s.Unchecked, "Some failing callers: "+strings.TrimSuffix(strings.Join(gaps, " "), "."))
-	}
 }
 
 func showBackups(v *visit) error {

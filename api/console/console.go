@@ -100,6 +100,7 @@ type Door struct {
 	Config
 	routes  *http.ServeMux
 	origins http.CrossOriginProtection
+	callers recentCallers
 }
 
 // New returns the door.

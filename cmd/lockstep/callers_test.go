@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -42,6 +43,11 @@ func (p person) keepsFailing(line string) {
 	for range 6 {
 		p.gets(1, line, "")
 	}
+}
+
+func (p person) failedRequest(line string) (id string) {
+	_, _, problem := lockstep(p.t, p.env, p.input, strings.Fields(line)...)
+	return regexp.MustCompile(`request (\S{36})`).FindStringSubmatch(problem)[1]
 }
 
 func (p person) with(name, value string) person {
@@ -96,11 +102,11 @@ func TestDoctorExplainsIncidents(t *testing.T) {
 		"deleted alias": {[]string{"alias delete app"}, decryptRow, "not_found",
 			[]string{"DeleteAlias alias/app by user/ada"}},
 		"Deny on a group": {[]string{"group policy put apps freeze"}, decryptRow, "access_denied",
-			[]string{"is denied by the statement Freeze", "PutGroupPolicy group/apps (freeze) by user/ada"}},
+			[]string{"is now denied by the statement Freeze", "PutGroupPolicy group/apps (freeze) by user/ada"}},
 		"deleted policy": {[]string{"user policy delete orders only"}, decryptRow, "access_denied",
-			[]string{"is denied", "DeleteUserPolicy user/orders (only) by user/ada"}},
+			[]string{"is now denied", "DeleteUserPolicy user/orders (only) by user/ada"}},
 		"deactivated access key": {[]string{"access-key deactivate orders $KEY"}, decryptRow, "unverified",
-			[]string{"FIRST CLAIM", "UpdateAccessKey user/orders", "Inactive) by user/ada"}},
+			[]string{"unverified", "UpdateAccessKey user/orders", "Inactive) by user/ada"}},
 		"retired version": {[]string{"key rotate app", "key rotation retire app --yes"}, decryptRow, "key_disabled",
 			[]string{"version 1 of the key, which is retired", "versions below 2) by user/ada", "!--before"}},
 		"disabled key": {[]string{"key disable app"}, decryptRow, "key_disabled",
@@ -152,8 +158,12 @@ func TestDoctorListsNobodyForNormalWork(t *testing.T) {
 
 	leaver := s.root.hiresFor("leaver", `"Action":"kms:Encrypt"`)
 	leaver.does("encrypt app")
+	leaver.keepsFailing("encrypt missing")
 	s.root.does("access suspend leaver --yes")
 	leaver.keepsFailing("encrypt app")
+
+	s.admin.does("user create ann", "user describe ann")
+	s.admin.keepsFailing("user describe bob") // Commands look names up in this way.
 
 	if said := s.admin.failingCallers(); said != "" {
 		t.Errorf("doctor says %q", said)
@@ -212,12 +222,12 @@ func TestDoctorGroupsSessionsAndTakesARequestID(t *testing.T) {
 		t.Errorf("doctor says %q", said)
 	}
 
-	_, _, problem := lockstep(t, s.app.env, s.app.input, strings.Fields(decryptRow)...)
-	id := problem[strings.LastIndex(problem, " ")+1 : len(problem)-len(")\n")]
+	id := s.app.failedRequest(decryptRow)
 	s.admin.does("key enable app")
 	s.app.does(decryptRow)
-	s.admin.learns(id, "user/orders", "Decrypt failed with key_disabled", "DisableKey alias/app by user/ada")
-	s.admin.learns("orders", "No failure is current", "doctor --caller "+id)
+	s.admin.learns(id, "user/orders", "Decrypt failed with key_disabled", "DisableKey alias/app by user/ada\n",
+		"EnableKey alias/app by user/ada (later)")
+	s.admin.learns("orders", "No recorded call keeps failing", "request "+id)
 	s.admin.gets(1, "doctor --caller 00000000-0000-4000-8000-000000000001", "No record has this request ID")
 	s.admin.gets(1, "doctor --caller nobody", "No user, role or caller nobody")
 	s.admin.gets(2, "doctor --caller orders --production", "excludes")
@@ -242,10 +252,20 @@ func TestDoctorNamesWhatThePersonMayNotRead(t *testing.T) {
 
 func TestDoctorExplainsADeletedAccessKey(t *testing.T) {
 	s := newShop(t, st.Options{})
+	var second kms.AccessKeyAnswer
+	if err := json.Unmarshal([]byte(s.root.does("access-key create orders -o json")), &second); err != nil {
+		t.Fatal(err)
+	}
+	s.app.gets(1, "secret get kv/optional", "not_found")
 	s.admin.does("access-key delete orders " + s.app.env["LOCKSTEP_ACCESS_KEY_ID"])
 	s.app.keepsFailing(decryptRow)
-	s.admin.learns("orders", "no call has arrived since", "without a known identity failed with unauthenticated",
-		"DeleteAccessKey user/orders", "by user/ada")
+	says := []string{"The last call arrived at", "without a known identity failed with unauthenticated",
+		"DeleteAccessKey user/orders", "by user/ada"}
+	s.admin.learns("orders", says...)
+
+	s.app.with("LOCKSTEP_ACCESS_KEY_ID", second.AccessKey.AccessKeyID).
+		with("LOCKSTEP_SECRET_ACCESS_KEY", string(second.SecretAccessKey)).does(decryptRow)
+	s.admin.learns("orders", says...)
 }
 
 func TestClaimsAreNotUse(t *testing.T) {
@@ -256,10 +276,66 @@ func TestClaimsAreNotUse(t *testing.T) {
 	if out := s.admin.does("audit search --principal orders --failed=false"); strings.Contains(out, "unverified") {
 		t.Error(out)
 	}
-	s.admin.learns("orders", "FIRST CLAIM", "unverified", "The secret access key is wrong")
+	s.admin.learns("orders", "unverified", "The secret access key is wrong")
+	s.admin.learns(s.app.env["LOCKSTEP_ACCESS_KEY_ID"], "unverified", "The secret access key is wrong")
 
 	s.app.does("secret get kv/db")
 	if said := s.admin.failingCallers(); said != "" {
 		t.Errorf("after a success, doctor says %q", said)
 	}
+	s.admin.learns("orders", "!CAUSE")
+}
+
+func TestDoctorListsAnOutageAcrossManyResources(t *testing.T) {
+	s := newShop(t, st.Options{})
+	s.admin.does("user policy delete orders only")
+	for i := range 6 {
+		s.app.gets(1, fmt.Sprint("secret get kv/tenant-", i), "access_denied")
+	}
+	if said := s.admin.failingCallers(); !strings.Contains(said, "user/orders: GetSecret fails with access_denied") {
+		t.Errorf("doctor says %q", said)
+	}
+}
+
+func TestOneSuspendedPersonDoesNotHideARole(t *testing.T) {
+	s := newShop(t, st.Options{})
+	s.root.createsRole("worker")
+	s.root.does("key allow app --role worker")
+	pod := s.admin.inSession("worker").piping("row")
+	bob := s.root.hires("bob --policy LockstepAdministrator").inSession("worker").piping("row")
+	pod.does("encrypt app")
+	s.root.does("key disable app", "access suspend bob --yes")
+	pod.keepsFailing("encrypt app")
+	bob.gets(1, "encrypt app", "unauthenticated")
+
+	if said := s.admin.failingCallers(); !strings.Contains(said, "role/worker: Encrypt") {
+		t.Errorf("doctor says %q", said)
+	}
+}
+
+func TestDoctorFindsChangesThatNoLongerApply(t *testing.T) {
+	s := newShop(t, st.Options{})
+	for i := range 6 {
+		s.admin.does(fmt.Sprint("key tags add app n=", i))
+	}
+	s.admin.piping(denyDecrypt).does("group policy put apps freeze")
+	id := s.app.failedRequest(decryptRow)
+	s.root.does("group remove-user apps orders")
+	s.admin.learns(id, "PutGroupPolicy group/apps (freeze) by user/ada", "RemoveUserFromGroup group/apps by root (later)",
+		"allow it now", "!more")
+}
+
+func TestDoctorFindsAnAliasThatOnlyAPolicyNames(t *testing.T) {
+	s := newShop(t, st.Options{})
+	app := s.root.hiresFor("billing",
+		`"Action":"kms:Encrypt","Condition":{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/billing"}}`)
+	s.root.does("alias create billing app")
+	app.does("encrypt app")
+	s.admin.does("alias update billing other")
+	app.keepsFailing("encrypt app")
+	s.admin.learns("billing", "UpdateAlias alias/billing from key/")
+
+	s.admin.does("alias delete billing")
+	s.admin.keepsFailing("alias delete billing")
+	s.admin.learns("ada", "DeleteAlias")
 }

@@ -21,15 +21,11 @@ func judgeCallers(ctx context.Context, d *doctor) error {
 		nodes = append(nodes, kms.NodeStatus{Member: m})
 	}
 	findings, gaps, err := callers.List(cli.ResolverOf(ctx, d.client), nodes)
-	if err != nil {
-		return err
-	}
-
 	d.Report.Findings = append(d.Report.Findings, findings...)
-	if len(gaps) > 0 {
+	if err == nil && len(gaps) > 0 {
 		d.Report.Skip("some failing callers", strings.TrimSuffix(strings.Join(gaps, " "), "."))
 	}
-	return nil
+	return err
 }
 
 // ExplainCaller prints why the calls of an identity fail. The name may also be a request ID.
@@ -46,20 +42,12 @@ func ExplainCaller(ctx context.Context, a *cli.App, name string) error {
 
 func printExplanation(w io.Writer, e *callers.Explanation) {
 	cli.Pairs(w, "CALLER", e.Caller, "STATE", e.Summary)
-	failure := "FIRST FAILURE"
-	if e.Unverified {
-		failure = "FIRST CLAIM"
+	cli.NonZeroPairs(w, "LAST SUCCESS", formatCall(e.LastSuccess), "FIRST FAILURE", formatCall(e.FirstFailure))
+	var calls []string
+	for _, c := range e.LastCalls {
+		calls = append(calls, formatCall(c))
 	}
-	cli.NonZeroPairs(w, "LAST SUCCESS", formatCall(e.LastSuccess), failure, formatCall(e.FirstFailure))
-	if e.FirstFailure == nil || len(e.Connections) > 0 {
-		var calls []string
-		for _, c := range e.LastCalls {
-			if len(e.LastCalls) > 1 || e.LastSuccess == nil || *c != *e.LastSuccess {
-				calls = append(calls, formatCall(c))
-			}
-		}
-		printList(w, "LAST CALL", calls)
-	}
+	printList(w, "LAST CALL", calls)
 
 	cli.NonZeroPairs(w, "CAUSE", e.Cause)
 	printList(w, "DIFFERENCES", e.Differences)
@@ -67,13 +55,13 @@ func printExplanation(w io.Writer, e *callers.Explanation) {
 	var changes []string
 	for _, c := range e.Changes {
 		line := fmt.Sprintf("%s %s %s by %s", c.Time.Format(time.RFC3339), c.Event, c.Subject, c.By)
-		if c.Outside {
-			line += ", not in between"
+		if c.When != "" {
+			line += " (" + c.When + ")"
 		}
 		changes = append(changes, line)
 	}
 	printList(w, "CHANGES", changes)
-	printList(w, "ALSO FAILING", e.AlsoFailing)
+	printList(w, "ALSO FAILED", e.OtherFailures)
 
 	if e.Advice != "" {
 		fmt.Fprintf(w, "\n%s\n", e.Advice)
