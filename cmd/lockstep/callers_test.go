@@ -321,7 +321,8 @@ func TestDoctorFindsChangesThatNoLongerApply(t *testing.T) {
 	s.admin.piping(denyDecrypt).does("group policy put apps freeze")
 	id := s.app.failedRequest(decryptRow)
 	s.root.does("group remove-user apps orders")
-	s.admin.learns(id, "PutGroupPolicy group/apps (freeze) by user/ada", "RemoveUserFromGroup group/apps by root (later)",
+	s.admin.learns(id, "PutGroupPolicy group/apps (freeze) by user/ada",
+		"RemoveUserFromGroup group/apps by root (later)",
 		"allow it now", "!more")
 }
 
