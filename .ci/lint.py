@@ -94,10 +94,11 @@ def lint(changed: dict[str, set[int]]) -> list[str]:
     python = [path for path in changed if path.endswith(".py")]
     examples = [path for path in python if path.startswith("examples/")]
     scripts = [path for path in changed if is_script(path)]
-    node = [path for path in changed if path.endswith(".mjs") or re.fullmatch(r"sdk/.*\.js", path)]
+    node = [path for path in changed if path.endswith(".mjs") or re.fullmatch(r"sdk/.*\.c?js", path)]
     java = [path for path in changed if path.endswith(".java")]
     typed_python = ["sdk/python/lockstep_kms"] if any(path.startswith("sdk/python/") for path in changed) else []
-    typed_node = ["sdk/javascript/client.js"] if any(path.startswith("sdk/javascript/") for path in changed) else []
+    entries = ["sdk/javascript/client.js", "sdk/javascript/client.cjs"]
+    typed_node = entries if any(path.startswith("sdk/javascript/") for path in changed) else []
 
     linters = {"flake8": python, "mypy": examples + typed_python, "shellcheck": scripts, "eslint": node,
                "tsc": typed_node, "javac": java}

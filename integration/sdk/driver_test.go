@@ -114,7 +114,7 @@ func command(t *testing.T, language string, env []string, args ...string) *exec.
 		program = need.Program(t, map[string]string{"python": "python3", "javascript": "node"}[language])
 	}
 	if language == "python" {
-		requireModernPython(t)
+		program = modernPython(t)
 	}
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Env = slices.Concat(launch.Environ(), env,
@@ -122,14 +122,20 @@ func command(t *testing.T, language string, env []string, args ...string) *exec.
 	return cmd
 }
 
-var oldPython = sync.OnceValue(func() error {
-	return exec.Command("python3", "-c", "import sys; sys.exit(sys.version_info < (3, 10))").Run()
+var suitablePython = sync.OnceValue(func() string {
+	for _, program := range []string{"python3", "/usr/bin/python3"} {
+		if exec.Command(program, "-c", "import sys, cryptography; sys.exit(sys.version_info < (3, 10))").Run() == nil {
+			return program
+		}
+	}
+	return ""
 })
 
-func requireModernPython(t *testing.T) {
-	if oldPython() != nil {
-		need.Missing(t, "python3 is older than 3.10")
+func modernPython(t *testing.T) string {
+	if suitablePython() == "" {
+		need.Missing(t, "Python 3.10 with cryptography is missing (apt-get install python3-cryptography)")
 	}
+	return suitablePython()
 }
 
 func startDriver(t *testing.T, language string, env ...string) *driver {

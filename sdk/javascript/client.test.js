@@ -3,11 +3,13 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import http, { createServer } from "node:http";
+import { createRequire } from "node:module";
 import { test } from "node:test";
 import { inspect, promisify } from "node:util";
+import { runInNewContext } from "node:vm";
 
-import { BatchError, Client } from "./client.js";
+import { BatchError, Client, Envelope, LockstepError } from "./client.js";
 
 const client = Client.fromEnv();
 const ROW = { row: "17" };
@@ -250,4 +252,96 @@ test("neither an idle connection nor an abandoned login keeps the process alive"
   const args = ["--input-type=module", "--eval", program];
   const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 30_000 });
   assert.equal(stdout, "TimeoutError\n");
+});
+
+async function newEnvelope(name) {
+  const alias = `alias/javascript-${name}`;
+  const { key } = await client.call("POST", "/v1/keys", { alias_name: alias });
+  return { alias, key, envelope: new Envelope(client, alias) };
+}
+
+const outcomes = (batch) => batch.then(assert.fail, ({ results }) => results.map((result) => result.code ?? result));
+
+test("envelopes have any size", async () => {
+  const envelope = new Envelope(client, "alias/app");
+  for (const plaintext of [Buffer.alloc(0), TEXT, randomBytes(17 << 20)]) {
+    const stored = await envelope.encrypt(plaintext, TEXT);
+    assert.equal(stored.length, plaintext.length + 180);
+    assert.ok(plaintext.equals(await envelope.decrypt(new Uint8Array(stored), TEXT)));
+    await assert.rejects(envelope.decrypt(stored), { code: "invalid_ciphertext" });
+  }
+  await assert.rejects(envelope.encrypt("text"), TypeError);
+  await assert.rejects(envelope.encrypt(TEXT, "text"), TypeError);
+});
+
+test("a damaged envelope fails alone", async () => {
+  const envelope = new Envelope(client, "alias/app");
+  const stored = await envelope.encrypt(TEXT);
+  const damaged = [...stored.keys()].flatMap((i) =>
+    [stored.subarray(0, i), stored.map((byte, at) => at === i ? byte ^ 1 : byte)]);
+  for (let i = 0; i < damaged.length; i += 7) await assert.rejects(envelope.decrypt(damaged[i]), LockstepError);
+
+  const results = await outcomes(envelope.decryptBatch([...damaged, stored].map((one) => [one])));
+  assert.deepEqual(results.pop(), TEXT);
+  assert.deepEqual(new Set(results), new Set(["invalid_ciphertext", "incorrect_key"]));
+});
+
+test("envelopes of other keys are refused", async (t) => {
+  const { alias, key, envelope } = await newEnvelope("own");
+  const foreign = await new Envelope(client, "alias/app").encrypt(TEXT);
+  const rows = [foreign, foreign, await envelope.encrypt(TEXT)];
+  await assert.rejects(envelope.decrypt(foreign), { code: "incorrect_key" });
+
+  const call = t.mock.method(client, "call");
+  for (const name of [alias, key.arn, key.key_id]) {
+    const named = new Envelope(client, name);
+    assert.deepEqual(await outcomes(named.decryptBatch(rows.map((row) => [row]))),
+      ["incorrect_key", "incorrect_key", TEXT]);
+    const [refused, , moved] = await outcomes(named.reEncryptBatch(rows));
+    assert.equal(refused, "incorrect_key");
+
+    call.mock.resetCalls();
+    assert.deepEqual(await named.decryptBatch(Array(100).fill([moved])), Array(100).fill(TEXT));
+    assert.equal(call.mock.callCount(), name === alias ? 2 : 1);
+  }
+});
+
+test("require gives the same classes", () => {
+  assert.deepEqual(createRequire(import.meta.url)("lockstep-kms"), { BatchError, Client, Envelope, LockstepError });
+});
+
+test("bytes from another realm", async () => {
+  const { ciphertext } = await client.encrypt("alias/app", runInNewContext("new Uint8Array([0, 255])"));
+  assert.deepEqual(await client.decrypt(ciphertext), TEXT);
+});
+
+test("an HTTP mock gets the request before it connects", async (t) => {
+  const { request } = http;
+  let ended;
+  t.mock.method(http, "request", (options) => {
+    const outgoing = request(options);
+    return outgoing.once("socket", () => ended = outgoing.writableEnded);
+  });
+  await Client.fromEnv({ addr: (await mock(t, answer)).url, sessionToken: "a" }).call("POST", "/v1/random", {});
+  assert.equal(ended, true);
+});
+
+/** Runs a module that has Client, and returns its output. */
+async function runModule(program, env = {}) {
+  const entry = JSON.stringify(new URL("client.js", import.meta.url));
+  const args = ["--input-type=module", "--eval", `import { Client } from ${entry}; ${program}`];
+  const options = { timeout: 30_000, env: { ...process.env, ...env } };
+  return (await promisify(execFile)(process.execPath, args, options)).stdout;
+}
+
+const printKeyVersion = "console.log((await Client.fromEnv().encrypt('alias/app', Buffer.from('a'))).keyVersion);";
+
+test("fake timers do not end a call", async () => {
+  const fake = "(await import('node:test')).mock.timers?.enable();";
+  assert.equal(await runModule(fake + printKeyVersion), "1\n");
+});
+
+test("NODE_EXTRA_CA_CERTS", async () => {
+  const env = { LOCKSTEP_CACERT: "", NODE_EXTRA_CA_CERTS: process.env.LOCKSTEP_CACERT };
+  assert.equal(await runModule(printKeyVersion, env), "1\n");
 });

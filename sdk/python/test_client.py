@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from unittest import mock
 
 from lockstep_kms import BatchError, Client, Error
+from lockstep_kms.envelope import Envelope
 
 client = Client.from_env()
 ROW = {"row": "17"}
@@ -196,6 +197,59 @@ class Settings(Case):
         with Client.from_env(addr=[addr], session_token="hunter2") as other:
             error = self.fails("unauthenticated", other.encrypt, "alias/app", b"a")
         self.assertNotIn("hunter2", f"{other} {vars(other)} {error} {error!r}")
+
+
+class Envelopes(Case):
+    def setUp(self):
+        self.alias = "alias/python-" + self.id().rsplit(".", 1)[1]
+        self.key = client.call("POST", "/v1/keys", {"alias_name": self.alias})["key"]
+        self.envelope = Envelope(client, self.alias)
+        self.foreign = Envelope(client, "alias/app").encrypt(b"foreign")
+
+    def outcomes(self, batch, items):
+        with self.assertRaises(BatchError) as raised:
+            batch(items)
+        return [getattr(result, "code", result) for result in raised.exception.results]
+
+    def test_sizes(self):
+        for plaintext in b"", b"a", os.urandom(5 << 20):
+            stored = self.envelope.encrypt(plaintext, b"row")
+            self.assertEqual(len(stored), len(plaintext) + 180)
+            self.assertEqual(self.envelope.decrypt(memoryview(stored), b"row"), plaintext)
+        self.assertRaises(TypeError, self.envelope.encrypt, "text")
+        self.assertRaises(TypeError, self.envelope.encrypt, b"a", 17)
+
+    def test_damage(self):
+        stored = self.envelope.encrypt(b"value")
+        self.fails("invalid_ciphertext", self.envelope.decrypt, stored, b"other")
+        self.fails("incorrect_key", self.envelope.decrypt, self.foreign)
+        damaged = [stored[:i] for i in range(len(stored))]
+        damaged += [stored[:i] + bytes([stored[i] ^ 1]) + stored[i + 1:] for i in range(len(stored))]
+        for envelope in damaged[::7]:
+            self.assertRaises(Error, self.envelope.decrypt, envelope)
+
+        outcomes = self.outcomes(self.envelope.decrypt_batch, [(one, None) for one in [*damaged, stored]])
+        self.assertEqual(set(outcomes[:-1]), {"invalid_ciphertext", "incorrect_key"})
+        self.assertEqual(outcomes[-1], b"value")
+
+    def test_batches_accept_only_the_key(self):
+        stored = self.envelope.encrypt(b"own")
+        for name in self.alias, self.key["arn"], self.key["key_id"]:
+            envelope = Envelope(client, name)
+            rows = [self.foreign, self.foreign, stored, b""]
+            self.assertEqual(self.outcomes(envelope.decrypt_batch, [(row, b"") for row in rows]),
+                             ["incorrect_key", "incorrect_key", b"own", "invalid_ciphertext"])
+            moved = self.outcomes(envelope.re_encrypt_batch, rows)
+            self.assertEqual(moved[:2] + moved[3:], ["incorrect_key", "incorrect_key", "invalid_ciphertext"])
+            self.assertEqual(envelope.decrypt(moved[2]), b"own")
+
+    def test_requests_of_a_page(self):
+        page = [(self.envelope.encrypt(b"a"), None)] * 100
+        for name, requests in (self.alias, 2), (self.key["arn"], 1):
+            with mock.patch.object(client, "call", wraps=client.call) as call:
+                self.assertEqual(Envelope(client, name).decrypt_batch(page), [b"a"] * 100)
+            self.assertEqual(call.call_count, requests)
+        self.assertEqual(self.envelope.decrypt_batch([]), [])
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@ import dataclasses
 import inspect
 
 import lockstep_kms
+import lockstep_kms.envelope
 
 SPECIAL = ("__init__", "__enter__", "__exit__")
 
@@ -48,3 +49,4 @@ def describe_class(name, cls):
 listing("lockstep_kms has", [*lockstep_kms.__all__, *({"Context"} & vars(lockstep_kms).keys())])
 for exported in lockstep_kms.__all__:
     describe_class(exported, getattr(lockstep_kms, exported))
+describe_class("envelope.Envelope", lockstep_kms.envelope.Envelope)

@@ -311,15 +311,7 @@ class Client:
             for _, result in zip(part, self.call("POST", path, {"items": part})["results"], strict=True):
                 detail = result.get("error")
                 results.append(Error(detail["code"], detail["message"]) if detail else convert(result))
-
-        failed = [index for index, result in enumerate(results) if isinstance(result, Error)]
-        if failed:
-            first = results[failed[0]]
-            error = BatchError(first.code, f"{len(failed)} of {len(results)} items failed. "
-                                           f"Item {failed[0]}: {first.message}")
-            error.results = results
-            raise error
-        return results
+        return _all_succeeded(results)
 
     def _send(self, request: "_Request", retry_for: float) -> Any:
         """Tries each node once, and then goes on in rounds with pauses between them."""
@@ -708,6 +700,17 @@ def _tls_context(cacert: _Path, cert: _Path, key: _Path, cadata: bytes = b"") ->
             raise ValueError("set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a certificate and "
                              f"its key, without a passphrase: {error.strerror}") from None
     return context
+
+
+def _all_succeeded(results: list[Any]) -> list[Any]:
+    failed = [index for index, result in enumerate(results) if isinstance(result, Error)]
+    if failed:
+        first = results[failed[0]]
+        error = BatchError(first.code, f"{len(failed)} of {len(results)} items failed. "
+                                       f"Item {failed[0]}: {first.message}")
+        error.results = results
+        raise error
+    return results
 
 
 def _split(items: Iterable[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
