@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds a release into dist/. deploy/README.md describes the files.
 #
-#   bash deploy/release.sh          archives, packages, images, lists of components, the chart and SHA256SUMS
+#   bash deploy/release.sh          archives, packages, images, lists of components, the chart, the clients and
+#                                   SHA256SUMS
 #   bash deploy/release.sh binary   only dist/lockstep, and dist/rootfs for the Dockerfile
 #
 # LOCKSTEP_TARGETS="linux/amd64 darwin/arm64" limits the systems. The script needs Go, and a checkout or a source
@@ -145,10 +146,11 @@ release() {
   shared_files
   for target in $targets; do system "$target"; done
   "$work/pack" tar deploy/helm/lockstep >"$out/lockstep-$version.tgz"
+  bash deploy/clients.sh "$work/pack" "$out"
   (cd "$out" && sha256sum lockstep* >SHA256SUMS)
 
   # Only now, so that a failed build leaves the last release whole.
-  rm -f dist/SHA256SUMS* dist/lockstep[-_][0-9]*
+  rm -f dist/SHA256SUMS* dist/lockstep[-_][0-9]* dist/lockstep[-_]kms-*
   mv "$out"/lockstep* "$out/SHA256SUMS" dist/
   say "wrote to dist/:"
   cut -d' ' -f3- dist/SHA256SUMS | sed 's/^/  /' >&2

@@ -134,6 +134,7 @@ func testInstalledClients(t *testing.T, env []string) {
 	}
 	dir := t.TempDir()
 	check(t, os.CopyFS(filepath.Join(dir, "lockstep", "sdk"), os.DirFS("../sdk")))
+	packClients(t, filepath.Join(dir, "lockstep", "dist"))
 	env = slices.Concat(env, []string{"PIP_NO_INDEX=1", "npm_config_offline=true"})
 	python := manual.Blocks(t, restPage, "Python")
 	node := manual.Blocks(t, restPage, "JavaScript")
@@ -144,22 +145,38 @@ func testInstalledClients(t *testing.T, env []string) {
 		pip() { python -m pip -q "$@" --no-build-isolation; }; `
 	const commit = `git -C ../lockstep init -q; git -C ../lockstep add sdk
 		git -C ../lockstep -c user.name=test -c user.email=test@example.com commit -qm sdk; `
-	fromGit := strings.Replace(python[0], "../lockstep/sdk/python",
+	fromGit := strings.Replace(python[0], "../lockstep/dist/lockstep_kms-*.whl",
 		`"git+file://$PWD/../lockstep#subdirectory=sdk/python"`, 1)
 	for name, script := range map[string]string{
-		"folder": venv + python[0] + "test -f venv/lib/*/site-packages/lockstep_kms/py.typed",
-		"git":    venv + commit + fromGit,
-		"npm":    "echo {} >package.json; " + node[0] + "test -f node_modules/lockstep-kms/types.d.ts",
+		"wheel": venv + python[0] + "test -f venv/lib/*/site-packages/lockstep_kms/py.typed",
+		"git":   venv + commit + fromGit,
+		"npm":   "echo {} >package.json; " + node[0] + "test -f node_modules/lockstep-kms/types.d.ts",
 	} {
 		bash(t, dir, env, "mkdir "+name+"; cd "+name+"; "+script)
 	}
 
+	need.Program(t, "esbuild")
+	const bundled = `cd npm; esbuild first.mjs --bundle --platform=node --format=esm --outfile=../bundle.mjs
+		node ../bundle.mjs`
+	const required = `cd npm; node -e 'require("lockstep-kms").Client.fromEnv()
+		.getSecret("kv/shop/db").then(({ fields }) => console.log(fields.password))'`
 	check(t, os.RemoveAll(filepath.Join(dir, "lockstep")))
-	for _, program := range []string{"folder/venv/bin/python first.py", "git/venv/bin/python first.py",
-		"mv first.mjs npm; node npm/first.mjs"} {
+	for _, program := range []string{"wheel/venv/bin/python first.py", "git/venv/bin/python first.py",
+		"mv first.mjs npm; node npm/first.mjs", bundled, required} {
 		if got, want := bash(t, dir, env, program), "example\n"; got != want {
 			t.Errorf("%s printed %q, want %q", program, got, want)
 		}
+	}
+}
+
+// packClients writes the clients' files of a release into a new directory.
+func packClients(t *testing.T, dist string) {
+	check(t, launch.DependOn("../deploy"))
+	cmd := exec.CommandContext(t.Context(), "bash", "-ec",
+		`mkdir "$0"; go build -C ../deploy/tools -o "$0/pack" ./pack; bash ../deploy/clients.sh "$0/pack" "$0"`, dist)
+	cmd.Env = append(os.Environ(), "SOURCE_DATE_EPOCH=315532800")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 }
 

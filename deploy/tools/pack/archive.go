@@ -70,16 +70,20 @@ func writeTarGz(out io.Writer, dir string, date time.Time) error {
 func writeZip(out io.Writer, dir string, date time.Time) error {
 	w := zip.NewWriter(out)
 	err := walk(dir, filepath.Base(dir), date, func(h *tar.Header, content []byte) error {
-		header := &zip.FileHeader{Name: h.Name, Method: zip.Deflate, Modified: date}
-		header.SetMode(h.FileInfo().Mode())
-		file, err := w.CreateHeader(header)
-		if err != nil {
-			return err
-		}
-		_, err = file.Write(content)
-		return err
+		return addToZip(w, h, content)
 	})
 	return errors.Join(err, w.Close())
+}
+
+func addToZip(w *zip.Writer, h *tar.Header, content []byte) error {
+	header := &zip.FileHeader{Name: h.Name, Method: zip.Deflate, Modified: h.ModTime}
+	header.SetMode(h.FileInfo().Mode())
+	file, err := w.CreateHeader(header)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content)
+	return err
 }
 
 // gzipFiles compresses as Debian's policy asks for man pages and changelogs: at the highest level, without a date.

@@ -13,6 +13,7 @@ import (
 )
 
 const usage = `usage: pack tar|zip DIR                  an archive of DIR
+       pack wheel DIR DIST-INFO          a Python wheel of the files in DIR
        pack image DIR ARCH NAME COMMIT   a container image with DIR as its root
        pack components BINARY VERSION    the modules in BINARY, as CycloneDX
        pack gzip FILE...                 replaces each FILE with FILE.gz`
@@ -37,6 +38,8 @@ func run(out io.Writer, args []string) error {
 		return writeTarGz(out, args[1], date)
 	case len(args) == 2 && args[0] == "zip":
 		return writeZip(out, args[1], date)
+	case len(args) == 3 && args[0] == "wheel":
+		return writeWheel(out, args[1], args[2], date)
 	case len(args) == 5 && args[0] == "image":
 		return writeImage(out, args[1], args[2], args[3], args[4], date)
 	case len(args) == 3 && args[0] == "components":
