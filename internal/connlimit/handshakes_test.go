@@ -94,7 +94,7 @@ func TestHandshakeOfDepartedClientPassesItsTurnToTheNewest(t *testing.T) {
 			newest := p.handshakes.Join("", "", fairqueue.Unlimited)
 			first.Leave()
 
-			if err := <-waited; err != want || newest.Started() != (want != nil) {
+			if err := <-waited; !errors.Is(err, want) || newest.Started() != (want != nil) {
 				t.Errorf("the client %s: got %v, want %v; the newest is next: %t", name, err, want, newest.Started())
 			}
 		})
