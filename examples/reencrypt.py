@@ -38,9 +38,16 @@ def decode(stored: bytes | str | None) -> bytes:
     if isinstance(stored, bytes) and stored[:1] in (b"\0", b"\1"):
         return stored
     try:
-        return base64.b64decode(stored or b"")
-    except (TypeError, ValueError):
+        text = stored.encode() if isinstance(stored, str) else stored or b""
+        return base64.b64decode(b"".join(text.split()), validate=True)  # Skipping a character would shift the header.
+    except (AttributeError, ValueError):
         return b""
+
+
+def encode_like(old: bytes | str, new: bytes) -> bytes | str:
+    if decode(old) == old:
+        return new
+    return base64.b64encode(new).decode() if isinstance(old, str) else base64.b64encode(new)
 
 
 def is_envelope(stored: bytes | str | None) -> bool:
@@ -50,7 +57,7 @@ def is_envelope(stored: bytes | str | None) -> bool:
 def version_of(stored: bytes | str | None) -> int:
     """Returns 0 for a row without a header, so that the job tries it and reports any error."""
     header = decode(stored)[4 if is_envelope(stored) else 0:][:22]
-    return int.from_bytes(header[18:], "big") if len(header) == 22 and header[0] == 1 else 0
+    return int.from_bytes(header[18:], "big") if len(header) == 22 and header[:2] in (b"\1\1", b"\1\2") else 0
 
 
 def results_of(batch: Callable[[], list[Any]]) -> list[Any]:
@@ -80,11 +87,12 @@ def move(db: sqlite3.Connection, key: str, version: int, rows: list[Row]) -> int
     for (row_id, old), new in re_encrypt(key, rows):
         if isinstance(new, Error):
             print(f"row {row_id}: {new.code}: {new.message}", file=sys.stderr)
+        elif not is_envelope(old) and version_of(old) and decode(old)[2:18] != new[2:18]:
+            print(f"row {row_id}: incorrect_key: The row was not encrypted with {key}.", file=sys.stderr)
         elif version_of(new) < version:
             sys.exit(f"{key} encrypts with version {version_of(new)}, not {version}. Rotate it first.")
         else:
-            stored = base64.b64encode(new).decode() if isinstance(old, str) else new
-            updates.append({"new": stored, "version": version_of(new), "id": row_id, "old": old})
+            updates.append({"new": encode_like(old, new), "version": version_of(new), "id": row_id, "old": old})
 
     has_column = db.execute("SELECT 1 FROM pragma_table_info('orders') WHERE name = 'key_version'").fetchall()
     with db:

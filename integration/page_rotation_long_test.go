@@ -205,6 +205,8 @@ func TestRotationJobSkipsBadRows(t *testing.T) {
 		UPDATE orders SET ciphertext = substr(ciphertext, 1, 41) WHERE id = 1;
 		UPDATE orders SET ciphertext = '' WHERE id = 2;
 		UPDATE orders SET ciphertext = x'ff00fe' WHERE id = 3;
+		UPDATE orders SET ciphertext = CAST(ciphertext AS BLOB) WHERE id = 5;
+		UPDATE orders SET ciphertext = substr(ciphertext, 1, 9) || '----' || substr(ciphertext, 14) WHERE id = 6;
 		UPDATE orders SET ciphertext = (SELECT ciphertext FROM intact WHERE id = 4) WHERE id = 600;`)
 	variables, job := s.hire(s.block("user create")), s.block("python3 reencrypt.py")
 	said, err := s.command(job, append(variables, "n=2")...).CombinedOutput()
@@ -214,14 +216,15 @@ func TestRotationJobSkipsBadRows(t *testing.T) {
 
 	variables = append(variables, s.rotate())
 	said, err = s.command(job, variables...).CombinedOutput()
-	for _, want := range []string{"row 1: ", "row 2: ", "row 3: ", "row 600: ", "1196 rows moved, 4 left"} {
+	for _, want := range []string{"row 1: ", "row 2: ", "row 3: ", "row 6: ", "row 600: ", "1195 rows moved, 5 left"} {
 		if err == nil || !strings.Contains(string(said), want) {
 			t.Errorf("got %v: %s\nwant a failure with %q", err, said, want)
 		}
 	}
 
-	s.sql("REPLACE INTO orders SELECT * FROM intact WHERE id IN (1, 2, 3, 600)")
-	if got, want := s.run(job, variables...), "4 rows moved, 0 left below version 2"; got != want {
+	s.sql("REPLACE INTO orders SELECT * FROM intact WHERE id IN (1, 2, 3, 6, 600);" +
+		"UPDATE orders SET ciphertext = CAST(ciphertext AS TEXT) WHERE id = 5 AND typeof(ciphertext) = 'blob'")
+	if got, want := s.run(job, variables...), "5 rows moved, 0 left below version 2"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	s.run("python3 orders.py verify 1200")
