@@ -5,6 +5,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import http, { createServer } from "node:http";
 import { createRequire } from "node:module";
+import { Socket } from "node:net";
 import { test } from "node:test";
 import { inspect, promisify } from "node:util";
 import { runInNewContext } from "node:vm";
@@ -324,6 +325,21 @@ test("an HTTP mock gets the request before it connects", async (t) => {
   });
   await Client.fromEnv({ addr: (await mock(t, answer)).url, sessionToken: "a" }).call("POST", "/v1/random", {});
   assert.equal(ended, true);
+});
+
+test("a mock's socket tells a lost write from an unsent one", async (t) => {
+  class MockSocket extends Socket {}
+  const { request } = http;
+  t.mock.method(http, "request", ({ host, port, method, path, headers }) => {
+    const createConnection = () => new MockSocket().connect({ host, port });
+    return request({ method, path, headers, createConnection });
+  });
+  const write = (addr) => Client.fromEnv({ addr, sessionToken: "a", retryForMs: 0 }).putSecret("kv/a", {});
+
+  const server = await mock(t, (incoming) => incoming.socket.destroy());
+  await assert.rejects(write(server.url), { code: "outcome_unknown" });
+  await once(server.close(), "close");
+  await assert.rejects(write(server.url), { code: "unavailable" });
 });
 
 /** Runs a module that has Client, and returns its output. */

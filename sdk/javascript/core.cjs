@@ -57,6 +57,7 @@ const MAY_LAST = ["conflict", "custom_key_store_failed", "issuer_unreachable"]; 
 const MAY_HAVE_APPLIED = ["outcome_unknown", "audit_blocked", "internal"];
 // A retry of a write that has been applied never gets these codes.
 const NOT_APPLIED = ["invalid_state", "already_exists", "idempotency_mismatch", "validation", "too_large"];
+const NOT_CONNECTED = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|ENETUNREACH|EHOSTUNREACH)$|CERT|^UNABLE_TO_/;
 const LONGEST_CALL = 300_000; // The cluster remembers an idempotency key for longer.
 const AVOID_FOR = 300_000; // After this time, a node that failed regains its place in the list.
 const LONGEST_LOOKUP = 12_000; // enough if two of three name servers are down
@@ -466,7 +467,7 @@ class Envelope {
 
   /** @type {EnvelopeAPI["reEncryptBatch"]} */
   async reEncryptBatch(ciphertexts, options) {
-    const all = [...ciphertexts].map(splitEnvelope);
+    const all = [...ciphertexts].map((one) => splitEnvelope(Buffer.from(buffer(one)))); // The caller may reuse it.
     return eachDataKey(all, (wrapped) => this.#client.reEncryptBatch(this.#key, wrapped, options),
       ({ ciphertext }, { wrapped, payload }) =>
         keyIdOf(ciphertext) === keyIdOf(wrapped) ? joinEnvelope(ciphertext, payload) : this.#foreign());
@@ -483,8 +484,8 @@ class Envelope {
    * @type {(all: (EnvelopeParts | LockstepError)[], options?: Options) => Promise<string>}
    */
   async #findKeyId(all, options) {
-    const name = this.#key.replace(/^arn:([^:]*:){4}/, "").replace(/^key\//, "");
-    if (!name.startsWith("alias/")) return name.replace(/^mrk|-/g, "");
+    const match = this.#key.match(/^(?:arn:(?:[^:]*:){4}key\/)?(?:mrk-)?([0-9a-f-]{32,36})$/);
+    if (match) return match[1].replaceAll("-", "");
 
     /** @type {Map<string, [EnvelopeParts, number][]>} */
     const byKey = new Map();
@@ -722,11 +723,13 @@ class Node {
       /** @type {NodeJS.Timeout | undefined} */
       let timer;
       let ended = false;
+      let isMock = false;
       const connected = outgoing.reusedSocket ? () => {} : this.beginConnecting(outgoing, request.connectTimeoutMs);
       const fail = (/** @type {NodeJS.ErrnoException} */ cause) => {
         if (ended) return;
         ended = true;
         connected(false);
+        if (isMock && NOT_CONNECTED.test(cause.code ?? "")) request.inFlight = false;
         clearTimeout(timer);
         reject(signal?.aborted && !request.inFlight ? signal.reason : this.lost(cause, request, outgoing.socket));
         outgoing.destroy();
@@ -746,7 +749,8 @@ class Node {
 
       outgoing.on("error", fail).on("socket", (socket) => {
         socket.unref();
-        if (outgoing.reusedSocket) return send();
+        isMock = ![builtin.net.Socket, builtin.tls.TLSSocket].some((real) => socket.constructor === real);
+        if (outgoing.reusedSocket || isMock) return send(); // A mock may consume the request before it connects.
 
         // A name that never resolves must not delay the next node.
         const awaitsLookup = !builtin.net.isIP(host) && (request.isLastNode || this.resolvesSlowly);
@@ -754,7 +758,6 @@ class Node {
         socket.once("lookup", () => ended || limitTo(request.connectTimeoutMs));
         socket.prependOnceListener(transport === builtin.https ? "secureConnect" : "connect", send);
       }).on("response", (incoming) => {
-        connected(true);
         /** @type {Buffer[]} */
         const chunks = [];
         let size = 0;

@@ -243,6 +243,12 @@ class Envelopes(Case):
             self.assertEqual(moved[:2] + moved[3:], ["incorrect_key", "incorrect_key", "invalid_ciphertext"])
             self.assertEqual(envelope.decrypt(moved[2]), b"own")
 
+    def test_alias_with_a_colon(self):
+        client.call("POST", "/v1/mounts", {"path": "team", "type": "transit"})
+        client.call("POST", "/v1/keys", {"alias_name": "alias/transit:team:app"})
+        envelope = Envelope(client, "alias/transit:team:app")
+        self.assertEqual(envelope.decrypt_batch([(envelope.encrypt(b"a"), None)]), [b"a"])
+
     def test_requests_of_a_page(self):
         page = [(self.envelope.encrypt(b"a"), None)] * 100
         for name, requests in (self.alias, 2), (self.key["arn"], 1):
@@ -250,6 +256,7 @@ class Envelopes(Case):
                 self.assertEqual(Envelope(client, name).decrypt_batch(page), [b"a"] * 100)
             self.assertEqual(call.call_count, requests)
         self.assertEqual(self.envelope.decrypt_batch([]), [])
+        self.fails("invalid_key_id", Envelope(client, "app").decrypt_batch, page)
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ This module needs the package cryptography: pip install 'lockstep-kms[envelope]'
 
 import collections
 import os
+import re
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
@@ -88,9 +89,8 @@ class Envelope:
     def _find_key_id(self, pending: dict[int, _Parts], results: list[Any]) -> str:
         """Returns the key's ID in hexadecimal, or "". For an alias, it decrypts data keys until one succeeds, because
         describing the alias would need another permission. An item that fails moves from pending to results."""
-        name = self._key.split(":", 5)[-1].removeprefix("key/")
-        if not name.startswith("alias/"):
-            return name.removeprefix("mrk-").replace("-", "")
+        if match := re.fullmatch("(?:arn:(?:[^:]*:){4}key/)?(?:mrk-)?([0-9a-f-]{32,36})", self._key):
+            return match[1].replace("-", "")
 
         counts = collections.Counter(_key_id(parts.wrapped) for parts in pending.values())
         foreign = set()
