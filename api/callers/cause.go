@@ -82,11 +82,7 @@ func (s *searcher) explainDenial(f *record) string {
 
 	switch a.Access {
 	case kms.AccessNo:
-		reason := s.reasonOf(a.Verdict)
-		if q.Action == kms.OpAssumeRole.Action {
-			reason = strings.ReplaceAll(reason, "key policy", "trust policy")
-		}
-		return strings.TrimSpace(fmt.Sprintf("%s is now denied%s. %s", call, reason, a.Warning))
+		return strings.TrimSpace(fmt.Sprintf("%s is now denied%s. %s", call, s.reasonOf(a.Verdict), a.Warning))
 	case kms.AccessYes:
 		return call + " was denied, but the policies allow it now, unless a session's own policy denies it."
 	}

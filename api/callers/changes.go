@@ -37,7 +37,7 @@ func changes() query {
 // These changes name no resource by which a caller could be linked to them.
 var (
 	clusterEvents = []string{nodeStarted, "FailoverSite", "RestoreCluster", kms.OpRestoreSnapshot.Name,
-		kms.OpMergeSnapshot.Name, kms.OpPutSetting.Name}
+		kms.OpMergeSnapshot.Name, kms.OpRejoinSite.Name, kms.OpPutSetting.Name}
 	keyStoreEvents = []string{kms.OpUpdateCustomKeyStore.Name, kms.OpDisconnectCustomKeyStore.Name}
 	loginEvents    = []string{kms.OpPutAuthMount.Name, kms.OpDeleteAuthMount.Name, kms.OpRevokeToken.Name}
 )

@@ -171,7 +171,13 @@ func (e *explainer) recentFailures(who query, last *record) []*record {
 
 // choose returns the failures that most need an explanation, or nil. It lists the others.
 func (e *explainer) choose(failures []*record, asked, success *record, now time.Time) (chosen *group) {
-	groups := groupsOf(failures)
+	// Routine errors are normal only between successes.
+	isOld := func(f *record) bool { return success != nil && success.isAfter(f) }
+	stuck := requests(slices.DeleteFunc(slices.Clone(failures), isOld)) >= minFailures
+	groups := groupsOf(slices.DeleteFunc(failures, func(f *record) bool {
+		return f.isRoutine() && (isOld(f) || !stuck)
+	}))
+
 	if asked != nil && asked.ErrorCode != "" {
 		chosen = &group{groupKey: keyOf(asked), failures: []*record{asked}}
 		if i := slices.IndexFunc(groups, func(g *group) bool { return g.groupKey == chosen.groupKey }); i >= 0 {
@@ -277,7 +283,8 @@ func (e *explainer) explainSilence(last, success, refusal *record, now time.Time
 		stamp(last.EventTime), max(0, now.Sub(last.EventTime)).Round(time.Second))
 	if success != nil {
 		e.addChanges(success, nil, refusal, "If the application reports errors, its calls no longer arrive under "+
-			"this name. Check its credentials, its CA file, and that it can reach the port of its API.")
+			"this name. Check its credentials, that its CA file covers the nodes' current certificates, and that "+
+			"it can reach the port of its API.")
 	}
 }
 
@@ -301,7 +308,8 @@ func (e *explainer) addChanges(success, failure, refusal *record, otherwise stri
 	case len(e.gaps) > 0:
 		e.Advice += "No change that concerns this caller was found in the records that could be searched."
 	default:
-		e.Advice += "Nothing that concerns this caller changed in Lockstep since its last success. " + otherwise
+		e.Advice += "Nothing that concerns this caller changed in Lockstep since its last success, according to " +
+			"the audit log. " + otherwise
 	}
 }
 

@@ -30,7 +30,7 @@ func List(r *names.Resolver, nodes []kms.NodeStatus) (findings []status.Finding,
 	s := &searcher{Resolver: r, nodes: nodes, deadline: time.Now().Add(listTimeout)}
 	now := s.now()
 	failures := slices.DeleteFunc(s.failures(query{}, now.Add(-recent)), func(f *record) bool {
-		return f.caller() == "" || f.claim().Suspended
+		return f.caller() == "" || f.claim().Suspended || f.isRoutine()
 	})
 
 	groups := slices.DeleteFunc(groupsOf(failures), func(g *group) bool { return requests(g.failures) < minFailures })
@@ -66,10 +66,9 @@ type group struct {
 
 type groupKey struct{ caller, operation, subject, claimSource string }
 
-// groupsOf groups the failures that are not routine. A caller's few failures with each of several subjects form one
-// group. Claims come last, so that strangers cannot displace the others.
+// groupsOf groups failures. A caller's few failures with each of several subjects form one group. Claims come last, so
+// that strangers cannot displace the others.
 func groupsOf(failures []*record) (groups []*group) {
-	failures = slices.DeleteFunc(slices.Clone(failures), (*record).isRoutine)
 	counts, subjects := map[groupKey]int{}, map[groupKey]int{}
 	for _, f := range failures {
 		counts[keyOf(f)]++

@@ -171,6 +171,16 @@ func TestDoctorListsNobodyForNormalWork(t *testing.T) {
 	s.admin.learns("leaver", "SuspendAccess user/leaver by root")
 }
 
+func TestDoctorExplainsACallerWithOnlyRoutineErrors(t *testing.T) {
+	s := newShop(t, st.Options{})
+	s.app.does("secret put kv/lock a=b")
+	s.app.keepsFailing("secret put kv/lock a=c --cas 7")
+	s.admin.learns("orders", "PutSecret on secret/kv/lock fails", "!No recorded call keeps failing")
+
+	s.app.does("secret put kv/lock a=c --cas 1")
+	s.admin.learns("orders", "No recorded call keeps failing", "!PutSecret on")
+}
+
 func TestDoctorListsIntermittentFailures(t *testing.T) {
 	s := newShop(t, st.Options{})
 	s.admin.does("key rotate app")

@@ -173,6 +173,9 @@ func simulateDecision(r *gate.Request, p *auth.Principal, arn, action string, k 
 	case policy.ExplicitDeny:
 		v.Decision = "explicitDeny"
 	}
+	if op == kms.OpAssumeRole { // A trust policy is evaluated in the place of a key policy.
+		v.Reason = strings.ReplaceAll(v.Reason, policy.FromKeyPolicy.String(), policy.FromTrustPolicy.String())
+	}
 	if d.Source != policy.FromNothing {
 		v.Source = d.Source.String()
 	}
