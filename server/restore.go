@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/internal/tick"
+	"github.com/lockstep-kms/lockstep/server/backup"
 )
 
 // sealAfterRestore seals the node after a restore has replaced the state. The node's memory still holds the old state,
@@ -40,7 +41,7 @@ func (n *node) freeRestoredUpload() {
 func (s *Server) managePreRestoreBackups() {
 	n := s.node
 	n.PreviousDir = filepath.Join(n.dir.Path(), "before-restore")
-	n.MarksFile = filepath.Join(n.dir.Path(), "backup-marks")
+	n.MarksFile = filepath.Join(n.dir.Path(), backup.MarksFileName)
 	if err := n.SweepPrevious(context.Background()); err != nil {
 		n.log.Warn("an unfinished backup from before a restore could not be removed", "error", err)
 	}

@@ -91,6 +91,10 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 		}
 		state := spanOf(m.Epoch, m.Index, m.LogTime)
 		switch {
+		case b.Name == s.saved && m.Epoch == v.Epoch() && !beyond(b):
+			// This process made it from its present history. If a wrong mark could replace it, backups would never end.
+			s.protected[b.Name] = unsure != nil
+			continue
 		case anyHas(known.Ahead, m):
 		case beyond(b) && !confirmed:
 			s.protected[b.Name], s.undecided = true, true

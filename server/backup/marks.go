@@ -5,8 +5,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/fxamacker/cbor/v2"
@@ -25,6 +28,9 @@ const (
 	eventMarks = "backups.marked"
 	maxSpans   = 1024 // per list, so that the marks fit into a record
 )
+
+// MarksFileName is the name of the file in the data directory that keeps a node's marks.
+const MarksFileName = "backup-marks"
 
 var errDamagedMarks = errors.New("the file is damaged, so this node removes no backups. Merge any backups from " +
 	"before a revert of the nodes, then delete the file")
@@ -86,9 +92,77 @@ func decodeMarks(body []byte) (m marks, err error) {
 	return m, err
 }
 
+// savedMarks is the content of a node's file. Releases before 9 ignore the checksum, and write none.
+type savedMarks struct {
+	marks
+	Sum *uint32 `cbor:"5,keyasint,omitempty"`
+}
+
+func (m marks) checksum() uint32 {
+	return crc32.Checksum(m.encode(), crc32.MakeTable(crc32.Castagnoli))
+}
+
+func (m marks) encodeFile() []byte {
+	body, _ := cbor.Marshal(savedMarks{m, new(m.checksum())})
+	return body
+}
+
+// readMarksFile returns no marks for a missing file.
+func readMarksFile(path string) (m marks, body []byte, err error) {
+	body, err = os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return marks{}, nil, nil
+	} else if err != nil {
+		return marks{}, nil, err
+	}
+
+	var saved savedMarks
+	err = cbor.Unmarshal(body, &saved)
+	if err != nil || (saved.Sum != nil && *saved.Sum != saved.checksum()) {
+		return marks{}, nil, errDamagedMarks
+	}
+	return saved.marks, body, nil
+}
+
+// CheckMarksFile verifies the marks in a data directory. The error includes the remedy.
+func CheckMarksFile(dir string) error {
+	path := filepath.Join(dir, MarksFileName)
+	if _, _, err := readMarksFile(path); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+// plausible leaves out the pauses that contain the state's own log time, and the marks that only they explain. Such a
+// pause comes from a damaged file of a release before 9, and would mark every new backup.
+func (m marks) plausible(v *fsm.View) marks {
+	setBack, _ := v.Revision(fsm.KindRestore, fsm.SetBackID)
+	now := &archive.Manifest{Epoch: v.Epoch(), LogTime: v.LogTime()}
+	var wrong, pauses []span
+	for _, p := range m.Pauses {
+		if p.SetBack == setBack && p.has(now) {
+			wrong = append(wrong, p)
+		} else {
+			pauses = append(pauses, p)
+		}
+	}
+
+	m.Pauses = pauses
+	m.Ahead = slices.DeleteFunc(slices.Clone(m.Ahead), func(s span) bool {
+		marked := &archive.Manifest{Epoch: s.Epoch, LogTime: s.From}
+		// Without an intact copy of the pause, the mark may be right.
+		intact := func(p span) bool {
+			return slices.ContainsFunc(wrong, func(w span) bool { return w.From == p.From && w.has(marked) })
+		}
+		return slices.ContainsFunc(pauses, intact) && !anyHas(pauses, marked) && s.Index <= v.Index()
+	})
+	return m
+}
+
 func marksIn(v *fsm.View) (marks, error) {
 	r, _ := v.Get(fsm.KindRestore, marksID)
-	return decodeMarks(r.Body)
+	m, err := decodeMarks(r.Body)
+	return m.plausible(v), err
 }
 
 // Merges are the states that a cluster has merged completely.
@@ -139,21 +213,16 @@ func (k *Keeper) mark(add marks) (marks, error) {
 	}
 	k.marking.Lock()
 	defer k.marking.Unlock()
-	body, err := os.ReadFile(k.MarksFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	saved, damaged := decodeMarks(body)
-	if damaged != nil {
-		saved, damaged = marks{}, errDamagedMarks
-	}
-	shared, unreadable := marksIn(k.FSM.View())
+	saved, body, err := readMarksFile(k.MarksFile)
 	k.marks = k.marks.with(saved).with(add)
-	err = errors.Join(err, damaged, unreadable)
-	if next := k.marks.encode(); err == nil && !bytes.Equal(next, body) {
+	v := k.FSM.View()
+	r, _ := v.Get(fsm.KindRestore, marksID)
+	shared, unreadable := decodeMarks(r.Body)
+	err = errors.Join(err, unreadable)
+	if next := k.marks.encodeFile(); err == nil && !bytes.Equal(next, body) {
 		err = platform.ReplaceFile(k.MarksFile, next)
 	}
-	return shared.with(k.marks), err
+	return shared.with(k.marks).plausible(v), err
 }
 
 // replicate adds to the cluster's marks, if its level allows that.

@@ -70,6 +70,7 @@ type Schedule struct {
 	waitingSince   time.Time    // when this node started waiting for the leader's backup
 	failedAttempts int          // failures since the last success
 	lastVerified   archive.Name // the last backup that was read back and verified
+	saved          archive.Name // the last backup that this process made
 	nextLook       time.Time    // when to list the store again
 	listedFor      situation    // as of the last listing
 	replaced       time.Time    // start of the last period in which a missing backup was replaced
@@ -490,7 +491,7 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	if err != nil {
 		return err
 	}
-	s.lastVerified = own
+	s.lastVerified, s.saved = own, own
 	s.setNewest(own, stored{Name: own, size: bytes, manifest: written}, false)
 	s.OnEvent(EventSaved, own.String())
 	s.Logger.InfoContext(ctx, "a backup was created and verified",
