@@ -18,17 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
-// A data directory has mode 0700, and its files have mode 0600. It contains:
-//
-//	lock        flock(2) held by the process that uses the directory; its text names that process
-//	node.json   the node's identity; see nodeIdentity
-//	epoch.json  which history (epoch) of the cluster the log belongs to; see epochs
-//	held.json   whether an operator has sealed the node or the cluster; see OperatorSeal
-//	audit.state  the position of the audit log; see package audit. SetAside leaves it, like the audit files
-//	raft/       raft.db (OpenLog) and snapshots/ (OpenSnapshots)
-//	left-behind-ID/  the state of an earlier node; see SetAside
-//
-// Other packages store additional files in the directory.
+// The package documentation lists the files of a data directory.
 const (
 	lockFile = "lock"
 	nodeFile = "node.json"

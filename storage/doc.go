@@ -13,6 +13,31 @@
 // Two invariants matter most. A log entry with a wrong checksum never reaches the state machine. A vote or term is sent
 // to another node only when it is known to be on disk.
 //
+// # The files of a data directory
+//
+// The directory has mode 0700, and its files have mode 0600. A node that "stops" refuses to start, and names the file.
+// A name with .tmp or .copy- is an unfinished write, which nothing reads.
+//
+//	file                   checksum              if damaged                         if missing
+//	lock                   none                  no effect                          created again
+//	node.json              copy in epoch.json    stops                              stops, unless the directory is new
+//	epoch.json             CRC-32C               stops                              learned again from the state
+//	held.json              CRC-32C               no automatic unseal until a        no operator's seal is remembered
+//	                                             manual one
+//	raft/raft.db           CRC-32C of each       stops                              no vote and no service until a
+//	                       entry and value                                          leader brings it up to date
+//	raft/snapshots/*.snap  SHA-256               uses an older one if the log       the same
+//	                                             reaches it; otherwise stops
+//	backup-marks           CRC-32C               reported; not replicated; the      begun again from the replicated
+//	                                             node removes no backups            marks
+//	audit.state            CRC-32                logged; the audit log continues    the same, but not logged
+//	                                             from its own files
+//	auto-unseal.stopped    none                  no effect; its text is a note      the unseal program may run again
+//	before-restore/*       as any backup         cannot be merged or restored       no effect
+//	set-aside.json         none                  stops                              no rejoin is under way
+//	left-behind-*/         a data directory; its left-behind.json has no checksum. If either is damaged, a rejoin
+//	                       reports it. Its changes are lost unless they were merged
+//
 // # Faults and their effects
 //
 //	fault                                  OpenLog     calls from Raft                    OnTrouble

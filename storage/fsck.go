@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +19,36 @@ import (
 // Advice tells the operator how to handle a damaged data directory. Following it destroys no data, whatever the state
 // of the other members.
 const Advice = "move the data directory away and keep it, then start the node with an empty one: it joins as a new " +
-	"member and copies the state from the other members; if no other member has the state, restore a backup"
+	"member and copies the state from the other members; if no other member has the state, see whether " +
+	"'lockstep operator recover --dry-run' can read the directory, or else restore a backup"
+
+// LostLogAdvice is Advice for a directory that has lost its log.
+const LostLogAdvice = "put raft/raft.db back if it still exists. Otherwise start the node, and the other members " +
+	"bring it up to date. If no other member has the state, 'lockstep operator recover' continues from the snapshot; " +
+	"then merge any later backup"
+
+// ErrLogLost is the damage that LogLost finds.
+var ErrLogLost = errors.New("the Raft log (raft/raft.db) is missing or was emptied, so this node has lost " +
+	"every change since its last snapshot, including new keys and revocations")
+
+// CurrentTermKey is the key under which Raft keeps its term in the stable store.
+const CurrentTermKey = "CurrentTerm"
+
+// LogLost reports whether the log's file has been deleted or emptied since a snapshot was stored. Raft stores a term
+// before it takes or receives a snapshot. An empty log alone proves nothing, since a snapshot may replace all entries.
+func LogLost(l *LogStore, s *SnapshotStore) (bool, error) {
+	term, err := l.GetUint64([]byte(CurrentTermKey))
+	if term > 0 || (err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound)) {
+		return false, err
+	}
+	last, err := l.LastIndex()
+	if last > 0 || err != nil {
+		return false, err
+	}
+
+	ids, err := snapshotIDs(s.dir)
+	return len(ids) > 0, err
+}
 
 func withAdvice(err error) error { return fmt.Errorf("%w; %s", err, Advice) }
 
@@ -92,6 +122,10 @@ type Report struct {
 	Gaps              []Gap  // runs of missing indexes between First and Last
 	Snapshots         []SnapshotReport
 	Problems          []string
+	// Fatal holds the problems that prevent reading the state. The others concern parts that it does not need.
+	Fatal   []string
+	LogLost bool   // see LogLost; the state is then that of the snapshot
+	Covered uint64 // index of the newest intact snapshot
 }
 
 // Gap is a range of indexes that is missing from the log. A gap is harmless if a snapshot covers it.
@@ -105,9 +139,15 @@ type SnapshotReport struct {
 	Problem     string // "" if the snapshot is intact
 }
 
-func (r *Report) addProblem(err error) {
-	if err != nil {
-		r.Problems = append(r.Problems, err.Error())
+func (r *Report) addProblem(err error) { r.add(err, true) }
+
+func (r *Report) add(err error, fatal bool) {
+	if err == nil {
+		return
+	}
+	r.Problems = append(r.Problems, err.Error())
+	if fatal {
+		r.Fatal = append(r.Fatal, err.Error())
 	}
 }
 
@@ -130,27 +170,42 @@ func Fsck(dir string, o FsckOptions) (Report, error) {
 	r.addProblem(err)
 	r.NodeID, r.ClusterID = n.NodeID, n.ClusterID
 
-	path := filepath.Join(dir, raftDir, logFile)
-	found, err := scan(path, nil)
-	if err == nil && len(found) > 0 {
-		err = r.checkLog(path, found, o)
-	}
-	if err != nil {
-		r.addProblem(fmt.Errorf("raft log: %w", err))
-	}
-	s := &SnapshotStore{dir: filepath.Join(dir, raftDir, snapshotsDir), retain: 1 << 30, logger: slog.New(slog.DiscardHandler)}
+	s := &SnapshotStore{dir: filepath.Join(dir, raftDir, snapshotsDir), retain: 1 << 30,
+		logger: slog.New(slog.DiscardHandler)}
 	if err := r.checkSnapshots(s, o); err != nil {
 		return Report{}, err
 	}
-	if len(found) > 0 {
-		r.addProblem(checkStart(found[len(found)-1], s))
+
+	path := filepath.Join(dir, raftDir, logFile)
+	found, err := scan(path, nil)
+	if err == nil {
+		err = r.checkLog(path, found, s, o)
 	}
+	if err != nil {
+		r.addProblem(fmt.Errorf("raft log: %w", err))
+		return r, nil
+	}
+	// A node learns the ID of its cluster from the log.
+	if r.LogLost || (n.ClusterID != "" && len(found) == 0 && len(r.Snapshots) == 0) {
+		r.add(ErrLogLost, r.Covered == 0)
+	}
+
+	var tail span
+	if len(found) > 0 {
+		tail = found[len(found)-1]
+	}
+	r.addProblem(checkStart(tail, s))
 	return r, nil
 }
 
 // checkLog verifies the log entries in the given spans.
-func (r *Report) checkLog(path string, found []span, o FsckOptions) error {
-	r.First, r.Last = found[0].from, found[len(found)-1].to
+func (r *Report) checkLog(path string, found []span, s *SnapshotStore, o FsckOptions) (err error) {
+	if len(found) > 0 {
+		r.First, r.Last = found[0].from, found[len(found)-1].to
+	} else if info, err := os.Stat(path); err != nil || info.Size() == 0 || len(r.Snapshots) == 0 {
+		r.LogLost = len(r.Snapshots) > 0
+		return nil
+	}
 	for i := 1; i < len(found); i++ {
 		r.Gaps = append(r.Gaps, Gap{From: found[i-1].to + 1, To: found[i].from - 1})
 	}
@@ -168,13 +223,14 @@ func (r *Report) checkLog(path string, found []span, o FsckOptions) error {
 			r.checkEntry(l, i, o)
 		}
 	}
-	return nil
+	r.LogLost, err = LogLost(l, s)
+	return err
 }
 
 func (r *Report) checkEntry(l *LogStore, index uint64, o FsckOptions) {
 	var log raft.Log
 	if err := l.read(index, &log); err != nil {
-		r.addProblem(err)
+		r.add(err, index > r.Covered)
 		return
 	}
 	r.Entries++
@@ -185,7 +241,7 @@ func (r *Report) checkEntry(l *LogStore, index uint64, o FsckOptions) {
 	r.Commands++
 	if o.Command != nil {
 		if err := o.Command(index, log.Data); err != nil {
-			r.addProblem(fmt.Errorf("raft log entry %d: %w", index, err))
+			r.add(fmt.Errorf("raft log entry %d: %w", index, err), index > r.Covered)
 		}
 	}
 }
@@ -195,10 +251,14 @@ func (r *Report) checkSnapshots(s *SnapshotStore, o FsckOptions) error {
 	if err != nil {
 		return err
 	}
+
+	slices.SortFunc(ids, func(a, b string) int { return slices.Compare(parseSnapshotID(b), parseSnapshotID(a)) })
+	newest := "" // that can be opened
 	for _, id := range ids {
 		report := SnapshotReport{ID: id}
 		meta, state, err := s.Open(id)
 		if err == nil {
+			newest = cmp.Or(newest, id)
 			report.Index, report.Term, report.Size = meta.Index, meta.Term, meta.Size
 			if o.Snapshot != nil {
 				if err = o.Snapshot(state); err != nil {
@@ -209,7 +269,10 @@ func (r *Report) checkSnapshots(s *SnapshotStore, o FsckOptions) error {
 		}
 		if err != nil {
 			report.Problem = err.Error()
-			r.addProblem(err)
+			// checkStart judges a file that cannot be opened. A start would not pass over one whose state is wrong.
+			r.add(err, id == newest)
+		} else {
+			r.Covered = max(r.Covered, meta.Index)
 		}
 		r.Snapshots = append(r.Snapshots, report)
 	}

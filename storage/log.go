@@ -61,6 +61,7 @@ type LogOptions struct {
 	OnAppend func(took time.Duration, entries int)
 	Logger   *slog.Logger // nil discards the log
 
+	covered      raft.SnapshotMeta // see OpenLogToRecover
 	noSync       bool              // skips fsync, for tests that restart many stores
 	onShrinkStep func(what string) // test hook, called before each step of shrinking that writes to disk
 }
@@ -142,7 +143,13 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 		}
 		return fmt.Errorf("raft log %s: %w", path, err)
 	}
-	found, err := scan(path, entryVerifier())
+	verify := entryVerifier()
+	found, err := scan(path, func(index uint64, e element) error {
+		if index <= o.covered.Index {
+			return nil
+		}
+		return verify(index, e)
+	})
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -288,6 +295,10 @@ func (l *LogStore) GetLog(index uint64, log *raft.Log) error {
 // Peek is like GetLog, for goroutines other than Raft's. It returns its error even after Arm.
 func (l *LogStore) Peek(index uint64, log *raft.Log) error {
 	err := l.read(index, log)
+	if covered := &l.options.covered; index <= covered.Index && errors.As(err, new(*CorruptError)) {
+		*log = raft.Log{Index: index, Term: covered.Term, Type: raft.LogNoop}
+		return nil
+	}
 	if errors.Is(err, raft.ErrLogNotFound) {
 		err = l.confirmMissing(index, log, err)
 		if errors.Is(err, raft.ErrLogNotFound) {

@@ -23,6 +23,9 @@ type OperatorSeal struct {
 	// At is the log time, in ms, at which Cluster was last changed. If two nodes disagree about Cluster, the value with
 	// the later time wins.
 	At int64 `json:"at"`
+
+	// Damaged means that Node is set only because the file could not be read. The checksum does not cover it.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // OperatorSeal reports whether an operator has sealed this node or the whole cluster.
@@ -66,6 +69,15 @@ func (h OperatorSeal) withChecksum() checksummedOperatorSeal {
 	return checksummedOperatorSeal{h, crc32.Checksum(fmt.Appendln(nil, h.Node, h.Cluster, h.At), castagnoli)}
 }
 
+// CheckOperatorSeal verifies operatorSealFile in a data directory. The error includes the remedy.
+func CheckOperatorSeal(dir string) error {
+	if !loadOperatorSeal(dir).Damaged {
+		return nil
+	}
+	return fmt.Errorf("%s is damaged, so the node does not unseal automatically. Unsealing it with key shares "+
+		"replaces the file", filepath.Join(dir, operatorSealFile))
+}
+
 // loadOperatorSeal reads operatorSealFile. An unreadable file is taken to mean that the node was sealed.
 func loadOperatorSeal(dir string) OperatorSeal {
 	b, err := readSmall(filepath.Join(dir, operatorSealFile))
@@ -74,7 +86,7 @@ func loadOperatorSeal(dir string) OperatorSeal {
 	}
 	var h checksummedOperatorSeal
 	if err != nil || json.Unmarshal(b, &h) != nil || h.Sum != 0 && h != h.withChecksum() {
-		return OperatorSeal{Node: true}
+		return OperatorSeal{Node: true, Damaged: true}
 	}
 	return h.OperatorSeal
 }

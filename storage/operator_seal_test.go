@@ -42,5 +42,5 @@ func TestHold(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(path, operatorSealFile), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	reopened(OperatorSeal{Node: true}) // An unreadable file counts as a seal of the node.
+	reopened(OperatorSeal{Node: true, Damaged: true}) // An unreadable file counts as a seal of the node.
 }

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"errors"
+
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 )
@@ -23,4 +25,22 @@ func entryVerifier() func(index uint64, e element) error {
 		}
 		return verifyEntry(index, &log)
 	}
+}
+
+// OpenLogToRecover is like OpenLog, but accepts damaged entries that the newest intact snapshot covers. They read as
+// empty entries, so the log must not be replicated.
+func OpenLogToRecover(dir string, s *SnapshotStore) (*LogStore, error) {
+	l, err := OpenLog(dir, LogOptions{})
+	if !errors.As(err, new(*CorruptError)) {
+		return l, err
+	}
+
+	metas, _ := s.List() // Without a snapshot, the damage is the error.
+	for _, meta := range metas {
+		if _, state, damaged := s.Open(meta.ID); damaged == nil {
+			state.Close()
+			return OpenLog(dir, LogOptions{covered: *meta})
+		}
+	}
+	return nil, err
 }

@@ -126,7 +126,7 @@ func checkDataDir(r *status.Report, dir string) error {
 		return err
 	}
 	for _, p := range found.Problems {
-		r.Warn(status.DataDamaged, p, offline.DamageAdvice)
+		r.Warn(status.DataDamaged, p, found.Advice)
 	}
 	if found.LeftBehind {
 		r.Warn(status.DirectoryLeftBehind)

@@ -37,7 +37,11 @@ func (s *mergeSource) open() (err error) {
 	}
 	if s.dir != "" {
 		var content bytes.Buffer
-		if err := offline.Backup(s.dir, &content); err != nil {
+		kept, err := offline.ReadState(s.dir)
+		if err != nil {
+			return err
+		}
+		if err := kept.Backup(&content); err != nil {
 			return err
 		}
 		s.content = content.Bytes()

@@ -34,7 +34,7 @@ func MergeOperatorSeal(h storage.OperatorSeal, told [][]byte) storage.OperatorSe
 // is true, the function also records that the whole cluster was sealed, and when.
 func Seal(cluster bool, now int64) func(storage.OperatorSeal) storage.OperatorSeal {
 	return func(h storage.OperatorSeal) storage.OperatorSeal {
-		h.Node = true
+		h.Node, h.Damaged = true, false
 		if cluster {
 			h.Cluster, h.At = true, max(now, h.At+1)
 		}
@@ -49,7 +49,7 @@ func Unseal(now int64) func(storage.OperatorSeal) storage.OperatorSeal {
 		if h.Cluster {
 			h.Cluster, h.At = false, max(now, h.At+1)
 		}
-		h.Node = false
+		h.Node, h.Damaged = false, false
 		return h
 	}
 }

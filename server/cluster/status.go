@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/storage"
 )
 
 // Status describes the state of this node.
@@ -90,6 +91,9 @@ func (n *Node) advice(s Status) string {
 		// wrong.
 		return *outcast
 	case s.LeaderName == "" && lacking != nil && *lacking != "":
+		if n.raft.LogLost() {
+			return storage.ErrLogLost.Error() + "; " + *lacking
+		}
 		return *lacking
 	case outcast != nil:
 		return *outcast

@@ -11,15 +11,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
-// Backup writes the state in a stopped node's data directory as a backup, without changing the directory. The manifest
-// has no valid MAC, because that requires the root key. The backup can therefore be merged but not restored.
-func Backup(dir string, w io.Writer) error {
-	kept, err := ReadState(dir)
-	if err != nil {
-		return err
-	}
-	return WriteUnsigned(w, kept.view, kept.NodeID)
-}
+// Backup writes the state as a backup. The manifest has no valid MAC, because that requires the root key. The backup
+// can therefore be merged but not restored.
+func (k State) Backup(w io.Writer) error { return WriteUnsigned(w, k.view, k.NodeID) }
 
 // WriteUnsigned writes a state as Backup does. The manifest has the node's id in place of its name, by which a merge
 // knows whose state it has added.

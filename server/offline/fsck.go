@@ -5,11 +5,15 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
 // Report is the result of Fsck.
-type Report = storage.Report
+type Report struct {
+	storage.Report
+	Advice string // what to do about the problems
+}
 
 // DamageAdvice tells the operator how to handle a directory in which Fsck found problems.
 const DamageAdvice = storage.Advice
@@ -17,10 +21,29 @@ const DamageAdvice = storage.Advice
 // Fsck checks the data directory of a stopped node without changing it. It verifies the checksum of every log entry and
 // the digest of every snapshot, and checks that this release knows every command.
 func Fsck(dir string) (Report, error) {
-	return storage.Fsck(dir, storage.FsckOptions{
+	found, err := storage.Fsck(dir, storage.FsckOptions{
 		Snapshot: func(r io.Reader) error { _, err := fsm.VerifySnapshot(r); return err },
 		Command:  func(_ uint64, data []byte) error { _, err := fsm.DecodeCommand(data); return err },
 	})
+	r := Report{found, DamageAdvice}
+	switch {
+	case err != nil:
+		return r, err
+	case len(found.Fatal) > 0:
+	case found.LogLost:
+		r.Advice = storage.LostLogAdvice
+	case len(found.Problems) > 0:
+		r.Advice = "the state can still be read, but the node may not start. In that case, " + DamageAdvice
+	default:
+		r.Advice = "the node can start, and its state is intact"
+	}
+
+	for _, damage := range []error{backup.CheckMarksFile(dir), storage.CheckOperatorSeal(dir)} {
+		if damage != nil {
+			r.Problems = append(r.Problems, damage.Error())
+		}
+	}
+	return r, nil
 }
 
 // Space returns the free and total bytes of the file system that holds a directory.

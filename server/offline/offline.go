@@ -23,7 +23,10 @@ import (
 type State struct {
 	NodeID string
 	Last   uint64 // index of the last entry
-	view   *fsm.View
+	// Damage lists the problems that did not prevent reading the state. If LogLost is set, changes may be missing.
+	Damage  []string
+	LogLost bool
+	view    *fsm.View
 }
 
 // View returns the records.
@@ -40,7 +43,7 @@ func (k State) AtOtherSites(name string) []string {
 // FailedOver reports whether a failover began the epoch of the log.
 func (k State) FailedOver() bool { return k.view.FailedOver() }
 
-// ReadState reads the state of a stopped node. It changes nothing, and refuses a damaged directory.
+// ReadState reads the state of a stopped node. It changes nothing, and fails if a part that it needs is damaged.
 func ReadState(dir string) (State, error) { return ReadStateBeside(dir, fsm.Loading{}) }
 
 // ReadOther is like ReadState, and shares the memory of the records that k has too.
@@ -70,10 +73,12 @@ func ReadStateBeside(dir string, how fsm.Loading) (State, error) {
 	if noRoom != nil {
 		return State{}, noRoom
 	}
-	if slices.ContainsFunc(report.Snapshots, func(s storage.SnapshotReport) bool { return s.Term > report.LastTerm }) {
+	damage := report.Problems
+	superseded := func(s storage.SnapshotReport) bool { return s.Problem == "" && s.Term > report.LastTerm }
+	if slices.ContainsFunc(report.Snapshots, superseded) {
 		report.Last = 0 // The log entries after that snapshot were never committed.
 	}
-	if err == nil && len(report.Problems) == 0 && report.Last > 0 {
+	if err == nil && len(report.Fatal) == 0 && report.Last > 0 {
 		from := state.View().Index()
 		report, err = storage.Fsck(dir, storage.FsckOptions{Command: func(index uint64, data []byte) error {
 			if index > from {
@@ -85,15 +90,12 @@ func ReadStateBeside(dir string, how fsm.Loading) (State, error) {
 	switch {
 	case err != nil:
 		return State{}, err
-	case len(report.Problems) > 0:
-		return State{}, fmt.Errorf("the data directory %s is damaged: %s; %s", dir, strings.Join(report.Problems, "; "),
+	case len(report.Fatal) > 0:
+		return State{}, fmt.Errorf("the data directory %s is damaged: %s; %s", dir, strings.Join(report.Fatal, "; "),
 			DamageAdvice)
 	}
-	k := State{NodeID: report.NodeID, Last: max(report.Last, state.View().Index()), view: state.View()}
-	for _, s := range report.Snapshots {
-		k.Last = max(k.Last, s.Index)
-	}
-	return k, nil
+	return State{NodeID: report.NodeID, Last: max(report.Last, report.Covered, state.View().Index()), Damage: damage,
+		LogLost: report.LogLost, view: state.View()}, nil
 }
 
 // Changed returns the time of the last change in the state, by the cluster's clocks.

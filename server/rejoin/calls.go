@@ -149,7 +149,7 @@ func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRe
 	}
 	// An operator who sealed the whole old site meant this node, but not the nodes that it is about to meet.
 	write := n.Dir.UpdateOperatorSeal(func(h storage.OperatorSeal) storage.OperatorSeal {
-		return storage.OperatorSeal{Node: h.Node || h.Cluster}
+		return storage.OperatorSeal{Node: h.Node || h.Cluster, Damaged: h.Damaged && !h.Cluster}
 	})
 	if err := write(); err != nil {
 		return done, err

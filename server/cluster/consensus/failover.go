@@ -57,7 +57,7 @@ func (n *Node) Replay() (*fsm.View, error) { return n.replay(wholeLog) }
 func (n *Node) Continue(ctx context.Context, term uint64, servers []raft.Server, adopt func([]fsm.Txn),
 	first func(*fsm.View) ([]byte, error)) error {
 	// The random part keeps the entries of two failovers from the same log apart.
-	term = max(term, n.CurrentTerm()) + recoveryTermGap + randomMark()%recoveryTermGap
+	term = max(term, n.CurrentTerm(), n.Position().LastTerm) + recoveryTermGap + randomMark()%recoveryTermGap
 	if err := n.appendLocally(ctx, term, 0); err != nil { // From here on, Raft rejects requests that were in flight.
 		return err
 	}
@@ -83,6 +83,8 @@ func (n *Node) Continue(ctx context.Context, term uint64, servers []raft.Server,
 		}
 		next.Servers = append(next.Servers, s)
 	}
+
+	defer n.resumeElections()
 	// The log stores both entries in one transaction.
 	return n.appendLocally(ctx, term, last+2,
 		&raft.Log{Index: last + 1, Term: term, Type: raft.LogCommand, Data: command},

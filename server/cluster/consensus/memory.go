@@ -52,7 +52,7 @@ type Doubt uint8
 const (
 	NoDoubt       Doubt = iota
 	DoubtCopied         // the log file is a copy, which may be outdated
-	DoubtDataLost       // another member has recorded more progress than this node has
+	DoubtDataLost       // another member has recorded more progress than this node has, or the log is lost
 )
 
 func (d Doubt) String() string {
@@ -61,8 +61,9 @@ func (d Doubt) String() string {
 		return "this node's data directory is a copy, which may be outdated. The node's vote counts only once every " +
 			"other voter has been contacted, or a leader has brought the node up to date"
 	case DoubtDataLost:
-		return "this node's data directory lacks writes that this node had acknowledged (an old copy was put back). " +
-			"The node has no vote until the other nodes elect a leader and that leader brings it up to date"
+		return "this node's data directory lacks writes that this node had acknowledged (an old copy was put back, " +
+			"or the Raft log was lost). The node has no vote until the other nodes elect a leader and that leader " +
+			"brings it up to date"
 	}
 	return ""
 }
@@ -83,7 +84,7 @@ type progressStore struct {
 }
 
 // openProgressStore reads the record of the nodes' progress, increments this node's start count, and saves the record.
-func openProgressStore(store *storage.LogStore, now time.Duration) (*progressStore, error) {
+func openProgressStore(store *storage.LogStore, logLost bool, now time.Duration) (*progressStore, error) {
 	k := &progressStore{store: store, doubtRaisedAt: now, saving: make(chan struct{}, 1)}
 	body, err := store.GetNote(progressKey)
 	if err != nil {
@@ -100,6 +101,9 @@ func openProgressStore(store *storage.LogStore, now time.Duration) (*progressSto
 	}
 	if k.m.Born != 0 && born != 0 && k.m.Born != born {
 		k.m.Doubt = max(k.m.Doubt, DoubtCopied)
+	}
+	if logLost {
+		k.m.Doubt = DoubtDataLost
 	}
 	k.m.Schema, k.m.Born = 1, born
 	k.m.Starts++

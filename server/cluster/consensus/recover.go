@@ -42,7 +42,11 @@ type Amend func(v *fsm.View, name string) []fsm.Write
 //
 // The function amend, which may be nil, returns the changes of node records with which the new cluster begins.
 func Recover(dir *storage.Dir, do bool, amend Amend) (Recovery, error) {
-	log, err := storage.OpenLog(dir.RaftDir(), storage.LogOptions{})
+	snapshots, err := storage.OpenSnapshots(dir.RaftDir(), keptSnapshots, nil)
+	if err != nil {
+		return Recovery{}, err
+	}
+	log, err := storage.OpenLogToRecover(dir.RaftDir(), snapshots)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -101,6 +105,7 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool, amend Amend) (
 	if err != nil {
 		return Recovery{}, err
 	}
+	term = max(term, end.Term) // A lost log has no term.
 	alone := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: raft.ServerAddress(r.Name)}}}
 	all := &recoveredFSM{FSM: state(), latest: r.LatestEpoch, name: r.Name, amend: amend}
 	for _, step := range []func() error{

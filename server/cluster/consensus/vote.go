@@ -1,10 +1,14 @@
 package consensus
 
-import "github.com/hashicorp/raft"
+import (
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/storage"
+)
 
 // These are the keys under which Raft keeps its term and its last vote in the stable store.
 const (
-	currentTermKey   = "CurrentTerm"
+	currentTermKey   = storage.CurrentTermKey
 	voteTermKey      = "LastVoteTerm"
 	voteCandidateKey = "LastVoteCand"
 )

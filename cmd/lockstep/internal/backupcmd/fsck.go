@@ -64,13 +64,24 @@ shows which records exist in only one directory, and which directory has newer v
 				}
 			})
 			if err == nil && !answer.Sound {
-				err = fmt.Errorf("the data directory %s is damaged; problems found: %d; %s", args[0], len(r.Problems), offline.DamageAdvice)
+				err = fmt.Errorf("the data directory %s is damaged; problems found: %d; %s", args[0], len(r.Problems),
+					r.Advice)
 			}
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&compare, "compare", "", "data directory of another stopped node")
 	return cmd
+}
+
+// warnOfDamage reports the damage in a directory whose state could be read nevertheless.
+func (a commands) warnOfDamage(dir string, kept offline.State) {
+	for _, problem := range kept.Damage {
+		a.Say("Warning: " + cli.Cell(dir) + " is damaged: " + problem + ".")
+	}
+	if len(kept.Damage) > 0 && !kept.LogLost {
+		a.Say("The damaged parts are not needed, and the state is complete.")
+	}
 }
 
 // compareAnswer is the JSON output of fsck --compare.
@@ -98,6 +109,8 @@ func (a commands) compareDataDirs(dir, other string) error {
 	if err != nil {
 		return err
 	}
+	a.warnOfDamage(dir, here)
+	a.warnOfDamage(other, there)
 	answer := compareAnswer{LastIndex: here.Last, OtherLastIndex: there.Last, Differences: []compareDifferences{}}
 	for _, d := range offline.Compare(here, there) {
 		answer.Differences = append(answer.Differences, compareDifferences{d.Kind, d.Here, d.There, d.Newer, d.Older, d.Contradicting})

@@ -102,7 +102,12 @@ func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 	if !directory {
 		return a.openToUpload(ctx, at)
 	}
-	c, err := bufferBackup(at, func(w io.Writer) error { return offline.Backup(at, w) })
+	kept, err := offline.ReadState(at)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	a.warnOfDamage(at, kept)
+	c, err := bufferBackup(at, kept.Backup)
 	if err != nil {
 		return nil, nil, nil, err
 	}

@@ -31,6 +31,7 @@ type recoverAnswer struct {
 	LeftBehind *time.Time `json:"left_behind,omitempty"`
 	Recovered  bool       `json:"recovered"`
 	OtherSites []string   `json:"nodes_at_other_sites,omitempty"`
+	LogLost    bool       `json:"log_lost,omitempty"` // Last is then the end of the snapshot.
 
 	failedOver bool // whether a failover began the epoch
 }
@@ -86,7 +87,7 @@ that this node knew to exist on any member. The cluster may have had later entri
 			case len(dirs) > 1:
 				return a.printLatest(dirs)
 			}
-			answer, err := inspectDataDir(dirs[0])
+			answer, err := a.inspectDataDir(dirs[0])
 			if err != nil {
 				return err
 			}
@@ -125,7 +126,7 @@ that this node knew to exist on any member. The cluster may have had later entri
 }
 
 // inspectDataDir describes the state in a data directory without changing it.
-func inspectDataDir(dir string) (recoverAnswer, error) {
+func (a commands) inspectDataDir(dir string) (recoverAnswer, error) {
 	kept, found, err := offline.Recover(dir, false)
 	if err != nil {
 		return recoverAnswer{}, err
@@ -133,6 +134,8 @@ func inspectDataDir(dir string) (recoverAnswer, error) {
 	r := recoverAnswer{Dir: dir, Name: found.Name, Epoch: found.Epoch, Term: found.Term, Last: kept.Last,
 		Heard:   max(kept.Last, found.HighestApplied),
 		Changed: kept.Changed(), Keys: kept.Keys(), Without: append([]string{}, found.OtherVoters...)}
+	a.warnOfDamage(dir, kept)
+	r.LogLost = kept.LogLost
 	r.OtherSites, r.failedOver = kept.AtOtherSites(found.Name), kept.FailedOver()
 	if found.LatestEpoch > found.Epoch {
 		since := offline.EpochTime(found.LatestEpoch)
@@ -145,6 +148,9 @@ func inspectDataDir(dir string) (recoverAnswer, error) {
 func (r recoverAnswer) describeLoss() string {
 	if r.Heard > r.Last {
 		return fmt.Sprintf("the changes after index %d; the cluster reached at least index %d", r.Last, r.Heard)
+	}
+	if r.LogLost {
+		return fmt.Sprintf("all changes after index %d; their number is unknown, because the log is lost", r.Last)
 	}
 	return fmt.Sprintf("any changes after index %d; this node knows of no such changes", r.Last)
 }
@@ -175,7 +181,7 @@ func latestOf(all []recoverAnswer) (best *recoverAnswer) {
 func (a commands) printLatest(dirs []string) error {
 	var all comparedAnswer
 	for _, dir := range dirs {
-		r, err := inspectDataDir(dir)
+		r, err := a.inspectDataDir(dir)
 		if err != nil {
 			return fmt.Errorf("%s: %w", dir, err)
 		}
