@@ -22,6 +22,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
@@ -189,7 +190,7 @@ func LoadCA(dir string) (*CA, error) {
 // Save writes ca.pem (0644) and ca-key.pem (0600) into dir, creating dir (0700) if necessary. It never overwrites a
 // file.
 func (ca *CA) Save(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := platform.MakeDirs(dir); err != nil {
 		return err
 	}
 	keyPEM, err := encodeKey(ca.key)
@@ -378,6 +379,7 @@ func WriteNew(file string, content []byte, mode os.FileMode) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(file))
 	}
+	_ = platform.SyncDir(filepath.Dir(file)) // A folder that may be written but not read cannot be synced.
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -154,7 +154,7 @@ func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Com
 			if err != nil {
 				return err
 			}
-			if err := os.MkdirAll(o.outDir, 0o700); err != nil {
+			if err := platform.MakeDirs(o.outDir); err != nil {
 				return err
 			}
 			certFile, keyFile := filepath.Join(o.outDir, args[0]+".pem"), filepath.Join(o.outDir, args[0]+"-key.pem")

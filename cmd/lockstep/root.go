@@ -43,6 +43,7 @@ func (e runError) Unwrap() error { return e.error }
 func run(ctx context.Context, args []string, s cli.Streams) int {
 	root := newRootCommand(s, args...)
 	cmd, err := root.ExecuteContextC(ctx)
+	s.SyncOutput(cmd)
 	if err == nil {
 		return 0
 	}

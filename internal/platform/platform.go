@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 )
 
 // Sync is the fsync function for a node's data directory and audit files. Only the simulator replaces it, before any
@@ -49,6 +50,18 @@ func MakeDirs(path string) error {
 		return err
 	}
 	return SyncDir(parent)
+}
+
+// SyncWithName syncs a file that another process may have created. Where the system tells the file's directory, it
+// syncs that too.
+func SyncWithName(f *os.File) error {
+	if err := Sync(f); err != nil {
+		return err
+	}
+	if path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(f.Fd()))); err == nil {
+		_ = SyncDir(filepath.Dir(path)) // A folder that may be written but not read cannot be synced.
+	}
+	return nil
 }
 
 // ReplaceFile gives a file new content and mode 0600. After a crash, the file has all of its old or its new content.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -179,7 +180,7 @@ type file struct {
 
 func (i *issuer) write(files []file) error {
 	if _, err := os.Stat(i.dir); err != nil {
-		if err := os.MkdirAll(i.dir, 0o700); err != nil {
+		if err := platform.MakeDirs(i.dir); err != nil {
 			return err
 		}
 		i.written = append(i.written, i.dir)
@@ -210,6 +211,7 @@ func (i *issuer) replaceBundle() {
 		i.Warn("Warning: the CA file for TrueNAS was not written: " + cli.OneLine(err))
 		return
 	}
+	_ = platform.SyncDir(i.dir) // A folder that may be written but not read cannot be synced.
 	i.labels = append(i.labels, "CA FOR TRUENAS", path)
 }
 
