@@ -89,6 +89,10 @@ func Lines(text string) ([]string, error) {
 		return nil, errors.New("holds a private key; give the public one (the .pub file, or what 'age-keygen -y' " +
 			"prints)")
 	}
+	if err := RefuseOtherFormat([]byte(text)); err != nil {
+		return nil, err
+	}
+
 	var keys []string
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		line = strings.NewReplacer("\ufeff", "", "\u00a0", " ", "\t", " ").Replace(line)
@@ -98,6 +102,9 @@ func Lines(text string) ([]string, error) {
 		for part := range strings.Lines(keyStart.ReplaceAllString(line, "\n$0")) {
 			if part = strings.TrimSpace(part); part == "" {
 				continue
+			}
+			if kind := otherKind(part); kind != "" {
+				return nil, unsupported(kind)
 			}
 			if !strings.HasPrefix(part, "ssh-") && !strings.HasPrefix(part, "age1") {
 				return nil, notAKey(len(keys))
@@ -130,6 +137,9 @@ func parseKeys(text string) ([]key, error) {
 	keys := make([]key, len(lines))
 	for i, line := range lines {
 		if keys[i], err = parseKey(line); err != nil {
+			if _, _, _, _, damaged := ssh.ParseAuthorizedKey([]byte(line)); damaged == nil {
+				return nil, unsupported("a short RSA key")
+			}
 			return nil, notAKey(i)
 		}
 		// age rejects a mix of post-quantum and classic keys, because the weaker key would determine the security.

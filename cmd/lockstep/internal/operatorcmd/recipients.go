@@ -1,6 +1,7 @@
 package operatorcmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -80,6 +81,8 @@ func recipientKeys(number int, value string) ([]string, error) {
 	decoded, err := text.Decode(raw)
 	if err == nil {
 		keys, err = recipient.Lines(string(decoded))
+	} else {
+		err = cmp.Or(recipient.RefuseOtherFormat(raw), err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", cli.Cell(value), err)
