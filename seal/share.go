@@ -1,11 +1,12 @@
 package seal
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
-	"strings"
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/sharetext"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -83,16 +84,17 @@ func fingerprint(clusterID [16]byte) [8]byte {
 	return [8]byte(sum[:8])
 }
 
-// parseShare parses the text form of a share, ignoring surrounding whitespace. The error is CodeInvalidShare and never
-// quotes the text.
+// parseShare parses the text form of a share, in any layout. The error is CodeInvalidShare and never quotes the text.
 func parseShare(text string) (*share, error) {
-	malformed := kms.Errorf(kms.CodeInvalidShare, "This is not a key share: a character is missing, added or "+
-		"mistyped. A share is one line of %d characters that begins with %s1. Previously submitted shares "+
-		"still count.", shareLength, shareHRP)
-	text = strings.TrimSpace(text)
-	if len(text) != shareLength {
+	text = sharetext.Compact(text)
+	flaw := sharetext.Flaw(text)
+	malformed := kms.Errorf(kms.CodeInvalidShare, "This is not a key share: %s. A share has %d characters and begins "+
+		"with %s1. Previously submitted shares still count.",
+		cmp.Or(flaw, "a character is missing, added or mistyped"), shareLength, shareHRP)
+	if flaw != "" {
 		return nil, malformed
 	}
+
 	hrp, values, err := decodeBech32m(text)
 	if err != nil || hrp != shareHRP {
 		return nil, malformed

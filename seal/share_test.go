@@ -80,7 +80,7 @@ func TestEveryTypo(t *testing.T) {
 	}
 	for i := range text {
 		for c := byte(1); c < 128; c++ {
-			if c != text[i] {
+			if !strings.EqualFold(string(c), text[i:i+1]) {
 				refused(text[:i] + string(c) + text[i+1:])
 			}
 		}

@@ -1,18 +1,19 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/sharetext"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -155,7 +156,8 @@ func showVerifyShares(v *visit) error {
 func verifySavedShare(v *visit) error {
 	var c initProgress
 	unpack(startCookie.get(v), &c) // Without the cookie, no share matches.
-	given, missing, i := digest(strings.ToLower(v.Field("share"))), 0, -1
+	share := sharetext.Compact(v.Field("share"))
+	given, missing, i := digest(share), 0, -1
 	for n, h := range c.Shares {
 		if subtle.ConstantTimeCompare([]byte(h.Digest), []byte(given)) == 1 {
 			i = n
@@ -167,7 +169,8 @@ func verifySavedShare(v *visit) error {
 	switch {
 	case i < 0:
 		return v.redirectWithError(provePath, kms.Errorf(kms.CodeInvalidShare,
-			"This is not one of the shares that were just created. Check for a missing or mistyped character."))
+			"This is not one of the shares that were just created: %s.",
+			cmp.Or(sharetext.Flaw(share), "check for a mistyped character")))
 	case c.Shares[i].Proven:
 		return v.redirectWithError(provePath,
 			kms.Errorf(kms.CodeShareDuplicate, "Share %d is already proven. Ask the next holder.", i+1))

@@ -211,3 +211,20 @@ func TestAResponseAfterTheSharesIsKeptForItsQuestion(t *testing.T) {
 	u.keyboard.WriteString(a.input + "\rno\r")
 	u.ends(1, "your share was not counted")
 }
+
+func TestPromptAsksForTheRestOfAShare(t *testing.T) {
+	t.Parallel()
+	share := "lockstep1" + strings.Repeat("qpzry9x8gf", 9)
+	for _, lines := range [][]string{{share[:60], share[60:]}, {share[:98], share}} {
+		n := &node{sealed: true, need: 1}
+		u, _ := person{t, serve(t, n), ""}.runs("lockstep operator unseal")
+		u.sees("Share (not shown): ")
+		u.keyboard.WriteString(lines[0] + "\r")
+		u.sees(fmt.Sprint("The remaining ", len(share)-len(lines[0]), " character"))
+		u.keyboard.WriteString(lines[1] + "\r")
+		u.ends(0, "unsealed")
+		if len(n.given) != 1 || n.given[0] != share || strings.Contains(u.String(), "qpzry") {
+			t.Errorf("the node received %q, and the screen has %s", n.given, u)
+		}
+	}
+}

@@ -12,12 +12,10 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/sharetext"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
-
-// sharePrefix is the text with which every key share begins.
-const sharePrefix = "lockstep1"
 
 // unsealCommand returns 'lockstep dev unseal'. After a rekey the shares in dev.json are obsolete, and only the user
 // has the new shares. The command passes the new shares to the running dev cluster, which stores them.
@@ -43,13 +41,13 @@ of 'lockstep operator rekey'.`,
 				given = string(all)
 			}
 			var shares []string
-			for _, word := range cli.SplitShares(given) {
-				if strings.HasPrefix(word, sharePrefix) {
+			for _, word := range sharetext.Split(given) {
+				if strings.HasPrefix(word, sharetext.Prefix) {
 					shares = append(shares, word)
 				}
 			}
 			if len(shares) == 0 {
-				return cli.UsageErrorf("no key share was given; a share begins with %s", sharePrefix)
+				return cli.UsageErrorf("no key share was given; a share begins with %s", sharetext.Prefix)
 			}
 			answer, err := sendControlRequest(cmd.Context(), o.basePort, "unseal "+strings.Join(shares, " "))
 			if err != nil {

@@ -3,15 +3,16 @@
 package keyshares
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/sharetext"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -28,14 +29,7 @@ func Read(a *cli.App, args []string) ([]kms.SensitiveString, error) {
 	var raw []byte
 	var err error
 	if a.CanAsk() {
-		// If a stray Enter ended the command, the share that follows it would go to the shell and its history.
-		for err == nil && len(bytes.TrimSpace(raw)) == 0 {
-			raw, err = a.AskHidden(a.In.(*os.File), "Share")
-		}
-		var rest []byte
-		raw, rest = cli.CutAfterShares(raw)
-		a.TypeAhead(rest)
-		clear(rest)
+		raw, err = prompt(a)
 	} else {
 		raw, err = a.ReadInput("")
 	}
@@ -51,11 +45,41 @@ func Read(a *cli.App, args []string) ([]kms.SensitiveString, error) {
 	return parseShares(string(shares))
 }
 
+// prompt asks until it has no share that is too short. If the command ended after a stray Enter or after the first line
+// of a share, the next line would go to the shell and its history.
+func prompt(a *cli.App) ([]byte, error) {
+	label, whole, begun := "Share", "", ""
+	for {
+		raw, err := a.AskHidden(a.In.(*os.File), label)
+		if errors.Is(err, io.EOF) && begun != "" {
+			return []byte(whole + begun), nil
+		} else if err != nil {
+			return nil, err
+		}
+		entered := string(raw)
+		raw.Wipe()
+		if strings.TrimSpace(entered) == "" {
+			continue
+		}
+		if strings.HasPrefix(sharetext.Compact(entered), sharetext.Prefix) { // The holder starts over.
+			begun = ""
+		}
+
+		shares, short, rest, lacks := sharetext.Cut(begun + strings.TrimSuffix(entered, "\n") + "\n")
+		whole, begun = whole+shares, short
+		if lacks == 0 {
+			a.TypeAhead([]byte(rest))
+			return []byte(whole), nil
+		}
+		label = fmt.Sprintf("The remaining %s, or the whole share again", text.Count(lacks, "character"))
+	}
+}
+
 func parseShares(given string) (all []kms.SensitiveString, err error) {
 	if strings.Contains(given, "-----BEGIN AGE ENCRYPTED FILE-----") {
 		return nil, errors.New("this share is still encrypted: run 'age --decrypt --identity KEY FILE'")
 	}
-	for _, share := range cli.SplitShares(given) {
+	for _, share := range sharetext.Split(given) {
 		all = append(all, kms.SensitiveString(share))
 	}
 	if len(all) == 0 {

@@ -1,14 +1,18 @@
 package operatorcmd
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/sharetext"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -78,9 +82,13 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 		return err
 	}
 	result := unsealResult{Node: s.target.Name}
-	done := a.PrintIfSlow(keyshares.SlowUnseal)
-	result.UnsealAnswer, err = keyshares.Submit(ctx, to, r, shares)
-	done()
+	if s.target.Sealed {
+		done := a.PrintIfSlow(keyshares.SlowUnseal)
+		result.UnsealAnswer, err = keyshares.Submit(ctx, to, r, shares)
+		done()
+	} else {
+		err = a.checkShares(ctx, to, r, shares, &result)
+	}
 	if err != nil {
 		return err
 	}
@@ -94,6 +102,37 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 	s.silent = slices.DeleteFunc(s.silent, func(addr string) bool { return addr == s.target.APIAddr })
 	a.remarkUnreached(s)
 	return a.Print(result, result.print)
+}
+
+// checkShares submits every share to an unsealed node, which only verifies it. It returns the first error.
+func (a commands) checkShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
+	shares []kms.SensitiveString, result *unsealResult) (first error) {
+	var verdicts []string
+	for i, share := range shares {
+		answer, err := keyshares.Submit(ctx, c, r, shares[i:i+1])
+		if err != nil {
+			first = cmp.Or(first, err)
+			verdicts = append(verdicts, fmt.Sprintf("Entry %d failed: %s", i+1, kms.AsError(err).Message))
+			if code := kms.CodeOf(err); !strings.Contains(string(code), "share") {
+				break
+			}
+			continue
+		}
+
+		number := sharetext.Number(string(share))
+		result.UnsealAnswer, result.ValidShares = answer, append(result.ValidShares, number)
+		verdicts = append(verdicts, fmt.Sprintf("Entry %d is share %d, and is valid.", i+1, number))
+	}
+
+	if first != nil && len(shares) > 1 {
+		for _, verdict := range verdicts {
+			a.Say(verdict)
+		}
+		if rest := len(shares) - len(verdicts); rest > 0 {
+			a.Say("Not checked: " + text.Count(rest, "entry") + ".")
+		}
+	}
+	return first
 }
 
 // remarkUnreached names the nodes that could not take shares.

@@ -26,8 +26,10 @@ func (a commands) operatorUnseal() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "unseal [SHARE]", Short: "Submit a key share", Args: cli.AtMost("SHARE"),
 		Long: `Submits a key share to the first sealed node in the address list, and lists the other sealed nodes.
-Enter the share at a hidden prompt, on standard input (one share per line), or as an argument. Other users of this
-machine can see arguments while the command runs.
+Enter the share at a hidden prompt, on standard input, or as an argument. Line breaks, spaces, hyphens and capitals
+are ignored. Other users of this machine can see arguments while the command runs.
+
+If no node is sealed, the command verifies each share and prints its number. It fails if any is invalid.
 
 With --cluster, the node that receives the shares relays them to every sealed node. This works even if the receiving
 node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. If a node did not
@@ -126,11 +128,15 @@ type unsealResult struct {
 	*client.UnsealAnswer
 	Node        string   `json:"node,omitempty"`         // without --cluster, the node that got the shares
 	StillSealed []string `json:"still_sealed,omitempty"` // the names of other nodes
+	ValidShares []int    `json:"valid_shares,omitempty"` // the numbers of the shares that an unsealed node verified
 }
 
 func (r unsealResult) print(w io.Writer) {
 	cli.NonZeroPairs(w, "NODE", r.Node)
 	printSealStatus(w, r.SealStatus)
+	if len(r.ValidShares) > 0 {
+		cli.Row(w, "VALID SHARES", keyshares.FormatNumbers(r.ValidShares)+fmt.Sprintf(" (of %d)", r.Shares))
+	}
 	if r.AttemptID != "" && r.Sealed {
 		cli.Row(w, "ATTEMPT ID", r.AttemptID)
 	}

@@ -1,0 +1,136 @@
+// Package sharetext reads key shares as people copy them: wrapped, in groups, in capitals or quoted in a mail.
+//
+// It never corrects a character, and no error quotes the text. Package seal decides whether a share is valid.
+package sharetext
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
+)
+
+// A share has Length characters: Prefix, and then characters of the alphabet.
+const (
+	Prefix   = "lockstep1"
+	Length   = 99
+	alphabet = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+)
+
+// isPlain looks nothing up, so that its time reveals little about a valid share.
+func isPlain(r rune) bool { return ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') }
+
+// isLayout reports whether a character may come from a line break, a grouping or a quotation.
+func isLayout(r rune) bool {
+	return !isPlain(r) && (unicode.IsSpace(r) || unicode.In(r, unicode.Cf, unicode.Pd, unicode.Pi, unicode.Pf) ||
+		strings.ContainsRune("\"'`,;>=\\", r))
+}
+
+// Compact returns one share in lower case, and without its layout.
+func Compact(share string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case isLayout(r):
+			return -1
+		case r < utf8.RuneSelf:
+			return unicode.ToLower(r)
+		}
+		return r
+	}, share)
+}
+
+// Flaw says why a compact text cannot be a share. It returns "" if only the checksum can tell.
+func Flaw(share string) string {
+	length := 0
+	for _, r := range share {
+		length++
+		switch {
+		case length <= len(Prefix) && r != rune(Prefix[length-1]):
+			return fmt.Sprintf("character %d is wrong", length)
+		case length > len(Prefix) && (!isPlain(r) || r == 'b' || r == 'i' || r == 'o' || r == '1'):
+			return fmt.Sprintf("character %d is wrong, because only letters and digits other than b, i, o and 1 "+
+				"can follow the prefix", length)
+		}
+	}
+	if length != Length {
+		return "it has " + text.Count(length, "character")
+	}
+	return ""
+}
+
+// Number returns the number of a valid compact share, which is not secret. It returns 0 for other text.
+func Number(share string) int {
+	if Flaw(share) != "" {
+		return 0
+	}
+	const at = len(Prefix) + 30 // The number is in bits 152 to 159, and a character has 5 bits.
+	return strings.IndexByte(alphabet, share[at])&7<<5 | strings.IndexByte(alphabet, share[at+1])
+}
+
+// start matches a prefix, even one that is grouped or has a look-alike character. It cannot match within a share, which
+// has neither "o" nor "1".
+var start = regexp.MustCompile(`(?i)` + strings.Join(strings.Split(Prefix, ""), `[\s\pZ\p{Pd}]*`) +
+	`|[l1i][o0]ckstep1|[l1i]ockstep[li]`)
+
+// annotations matches comments, and the labels that commands and people put before shares.
+var annotations = regexp.MustCompile(`(?m)(^|\s)(#[^\r\n]*|SHARE \d+\b:?)|^[ \t>]*[Ss]hare \d\d?( of \d+)?\b:?`)
+
+// maxWords limits the result of Split, in case it is given a large file that holds no shares.
+const maxWords = 1024
+
+// Split returns the distinct shares in a text, in compact form. A share ends when it is long enough, or where the next
+// begins. Other words are returned too, so that a damaged share is rejected instead of skipped.
+func Split(text string) (distinct []string) {
+	for _, word := range words(text) {
+		if !slices.Contains(distinct, word) && len(distinct) <= maxWords {
+			distinct = append(distinct, word)
+		}
+	}
+	return distinct
+}
+
+func words(text string) (all []string) {
+	text = start.ReplaceAllStringFunc(annotations.ReplaceAllString(text, " "), func(prefix string) string {
+		return " " + Compact(prefix)
+	})
+	for word := range strings.FieldsFuncSeq(text, isSeparator) {
+		compact, last := Compact(word), len(all)-1
+		switch {
+		case compact == "":
+		case begins(word):
+			all = append(all, compact)
+		case last >= 0 && begins(all[last]) && utf8.RuneCountInString(all[last]) < Length:
+			all[last] += compact
+		default:
+			all = append(all, word)
+		}
+	}
+	return all
+}
+
+func isSeparator(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r) }
+
+func begins(text string) bool { return start.MatchString(text) }
+
+// Cut splits a text after the line that ends its last share, if it has one. If that share is too short, Cut returns it
+// separately as begun, with the number of characters that it lacks.
+func Cut(text string) (shares, begun, rest string, lacks int) {
+	found := start.FindAllStringIndex(text, -1)
+	if found == nil {
+		return text, "", "", 0
+	}
+
+	last := found[len(found)-1][0]
+	end, lacks := last, Length
+	for line := range strings.Lines(text[last:]) {
+		end += len(line)
+		if lacks -= utf8.RuneCountInString(Compact(annotations.ReplaceAllString(line, ""))); lacks <= 0 {
+			return text[:end], "", text[end:], 0
+		}
+	}
+	return text[:last], text[last:], "", lacks
+}
