@@ -1,0 +1,288 @@
+package integration
+
+import (
+	"bytes"
+	"context"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/need"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/config"
+)
+
+// says runs a command with the cluster's shares as its input, and checks its result.
+func says(t *testing.T, c *testcluster.Cluster, succeeds bool, line string, texts ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), strings.Fields(line)...)
+	cmd.Env, cmd.Stdin = environment(c), strings.NewReader(strings.Join(c.Shares, "\n"))
+	out, err := cmd.CombinedOutput()
+	lacks := func(text string) bool { return !strings.Contains(strings.Join(strings.Fields(string(out)), " "), text) }
+	if (err == nil) != succeeds || slices.ContainsFunc(texts, lacks) {
+		t.Fatalf("%s: got %v, want success %v and %q in:\n%s", line, err, succeeds, texts, out)
+	}
+}
+
+func logFile(n *testcluster.Node) string { return filepath.Join(n.DataDir(), "raft", "raft.db") }
+
+func flipBit(t *testing.T, file string) {
+	raw, err := os.ReadFile(file)
+	check(t, err)
+	raw[len(raw)/2] ^= 1
+	check(t, os.WriteFile(file, raw, 0o600))
+}
+
+// withSnapshots returns a cluster whose nodes all have two snapshots, and a key that they contain.
+func withSnapshots(t *testing.T, nodes int) (*testcluster.Cluster, string) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: manySnapshots(10_000)})
+	key := createKey(t, c.Client(), "before")
+	for _, n := range c.Nodes {
+		twoSnapshots(t, c, n)
+	}
+	return c, key
+}
+
+// awaitLostLog checks that the nodes elect nobody, and say why.
+func awaitLostLog(t *testing.T, c *testcluster.Cluster) {
+	for _, n := range c.Nodes {
+		n.Start()
+	}
+	began := time.Now()
+	for _, n := range c.Nodes {
+		c.Eventually(20*time.Second, "advice for a lost log", func(ctx context.Context) error {
+			h, err := n.Client().Health(ctx)
+			if err != nil {
+				return err
+			}
+			if h.LeaderName != "" {
+				t.Fatalf("%s was elected", h.LeaderName)
+			}
+			advises := strings.Contains(h.Warning, "raft.db") && strings.Contains(h.Warning, "operator recover")
+			if !advises || time.Since(began) < 3*n.Config.Raft.ElectionTimeout {
+				return notYet("%+v", h)
+			}
+			return nil
+		})
+	}
+}
+
+func TestSoleVoterWithoutItsLog(t *testing.T) {
+	c, key := withSnapshots(t, 1)
+	n := c.Nodes[0]
+	c.Stop()
+	check(t, os.Remove(logFile(n)))
+	for range 2 {
+		says(t, c, false, "operator fsck "+n.DataDir(), "raft.db", "operator recover")
+		awaitLostLog(t, c)
+		says(t, c, true, "operator unseal")
+		says(t, c, false, "encrypt --timeout 1s "+key)
+		says(t, c, false, "doctor", "raft.db")
+		c.Stop()
+	}
+
+	kept := filepath.Join(t.TempDir(), "kept")
+	check(t, os.CopyFS(kept, os.DirFS(n.DataDir())))
+	says(t, c, true, "operator recover --yes --data-dir "+n.DataDir(), "the log is lost")
+	says(t, c, true, "operator fsck "+n.DataDir())
+	n.Start()
+	n.Unseal()
+	n.WaitServing()
+	check(t, roundTrip(background(t), key, n.Client(), n.Client()))
+	says(t, c, true, "operator snapshot merge --dry-run "+kept, "raft.db")
+}
+
+func TestAllVotersWithoutTheirLogs(t *testing.T) {
+	c, key := withSnapshots(t, 3)
+	c.Stop()
+	c.EndInvariants()
+	for _, n := range c.Nodes {
+		check(t, os.Truncate(logFile(n), 0))
+	}
+	awaitLostLog(t, c)
+
+	says(t, c, true, "operator failover --unseal --yes")
+	for _, n := range c.Nodes {
+		n.WaitServing()
+		check(t, roundTrip(background(t), key, n.Client(), n.Client()))
+	}
+	createKey(t, c.Client(), "after")
+}
+
+func TestOneVoterWithoutItsLogRepairsItself(t *testing.T) {
+	c, _ := withSnapshots(t, 3)
+	n := c.Followers()[0]
+	n.Stop()
+	c.EndInvariants()
+	key := createKey(t, c.ClientOf(c.Leader()), "later")
+	check(t, os.Remove(logFile(n)))
+	n.Start()
+	n.Unseal()
+	n.WaitServing()
+	check(t, roundTrip(background(t), key, n.Client(), n.Client()))
+
+	c.Eventually(30*time.Second, "the node can lead again", func(ctx context.Context) error {
+		_, err := c.Client().TransferLeadership(ctx, &kms.TransferLeadershipRequest{Name: n.Name})
+		return err
+	})
+	createKey(t, n.Client(), "after")
+}
+
+// damageEntry flips a bit in the first or the last entry of a stopped node's log.
+func damageEntry(t *testing.T, n *testcluster.Node, pick func(*bbolt.Cursor) ([]byte, []byte)) {
+	db, err := bbolt.Open(logFile(n), 0o600, nil)
+	check(t, err)
+	defer db.Close()
+	check(t, db.Update(func(tx *bbolt.Tx) error {
+		logs := tx.Bucket([]byte("logs"))
+		key, value := pick(logs.Cursor())
+		value = bytes.Clone(value)
+		value[bytes.Index(value, []byte("Extensions"))+len("Extensions")+3] ^= 1
+		return logs.Put(key, value)
+	}))
+}
+
+func TestRescuePassesOverUnneededDamage(t *testing.T) {
+	c, _ := withSnapshots(t, 1)
+	n := c.Nodes[0]
+	n.Stop()
+	rare := n.Config
+	rare.Raft.SnapshotThreshold = 1000
+	n.Configure(rare)
+	n.Start()
+	n.Unseal()
+	n.WaitServing()
+	key := createKey(t, n.Client(), "only in the log")
+	n.Stop()
+
+	damageEntry(t, n, (*bbolt.Cursor).First)
+	flipBit(t, snapshots(t, n)[0])
+	kept := filepath.Join(t.TempDir(), "kept")
+	check(t, os.CopyFS(kept, os.DirFS(n.DataDir())))
+	says(t, c, false, "operator fsck "+kept, "problems found: 2", "can still be read")
+
+	damageEntry(t, n, (*bbolt.Cursor).Last)
+	says(t, c, false, "operator recover --yes --data-dir "+n.DataDir(), "is damaged")
+	damageEntry(t, n, (*bbolt.Cursor).Last)
+	says(t, c, true, "operator recover --yes --data-dir "+n.DataDir(), "entry 1 is corrupt", "state is complete")
+	n.Start()
+	n.Unseal()
+	n.WaitServing()
+	check(t, roundTrip(background(t), key, n.Client(), n.Client()))
+	says(t, c, true, "operator snapshot merge --dry-run "+kept, "entry 1 is corrupt", "state is complete")
+}
+
+// The list is in the documentation of package storage.
+func TestEveryFileOfADataDirectoryIsListed(t *testing.T) {
+	t.Parallel()
+	doc, err := os.ReadFile("../storage/doc.go")
+	check(t, err)
+	_, table, _ := strings.Cut(string(doc), "if missing\n")
+	table, _, _ = strings.Cut(table, "//\n")
+
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(i int, cfg *config.Node) {
+		manySnapshots(1)(i, cfg)
+		cfg.Backup.Schedule, cfg.Backup.To = 24*time.Hour, t.TempDir()
+	}})
+	n := c.Nodes[0]
+	saved := filepath.Join(t.TempDir(), "saved.backup")
+	createKey(t, c.Client(), "before")
+	says(t, c, true, "operator snapshot save "+saved)
+	says(t, c, true, "operator snapshot restore --yes --unseal "+saved)
+	n.WaitServing()
+	twoSnapshots(t, c, n)
+	says(t, c, true, "operator seal")
+	n.Stop()
+
+	// Other tests make these: TestHSMByThePage, and those of a rejoin.
+	unseen := []string{"auto-unseal.stopped", "set-aside.json", "left-behind-*/"}
+	unchecked := []string{"lock", "audit.state", "before-restore/*"} // fsck ignores them, because no start needs them.
+	var listed []string
+	for _, row := range regexp.MustCompile(`(?m)^//\t(\S+)`).FindAllStringSubmatch(table, -1) {
+		files, _ := filepath.Glob(filepath.Join(n.DataDir(), row[1]))
+		if len(files) == 0 && !slices.Contains(unseen, row[1]) {
+			t.Errorf("%s is listed, but does not exist", row[1])
+		}
+		listed = append(listed, files...)
+		if len(files) == 0 || slices.Contains(unchecked, row[1]) {
+			continue
+		}
+
+		intact, err := os.ReadFile(files[0])
+		check(t, err)
+		if files[0] == logFile(n) { // Most of that file is unused.
+			damageEntry(t, n, (*bbolt.Cursor).Last)
+		} else {
+			flipBit(t, files[0])
+		}
+		says(t, c, false, "operator fsck "+n.DataDir(), "problems found")
+		check(t, os.WriteFile(files[0], intact, 0o600))
+	}
+
+	says(t, c, true, "operator fsck "+n.DataDir())
+	check(t, filepath.WalkDir(n.DataDir(), func(path string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() && !slices.Contains(listed, path) {
+			t.Errorf("%s is not listed in storage/doc.go", path)
+		}
+		return err
+	}))
+}
+
+func TestPaperShares(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Sealed: true})
+	for i, share := range c.Shares {
+		c.Shares[i] = strings.ToUpper(share[:60]) + "\r\n  " + share[60:]
+	}
+	_, err := c.Client().Unseal(background(t), client.UnsealRequest{Share: kms.SensitiveString(c.Shares[4])})
+	check(t, err)
+	says(t, c, true, "operator unseal", "unsealed")
+	says(t, c, true, "operator unseal", "1, 2, 3, 4, 5 (of 5)")
+
+	c.Shares[1] = c.Shares[1][:36] + "1" + c.Shares[1][37:]
+	says(t, c, false, "operator unseal", "Entry 2 failed", "character 37 is wrong", "Entry 5 is share 5, and is valid")
+}
+
+func TestIrreplaceableOutputIsSynced(t *testing.T) {
+	t.Parallel()
+	strace := need.Program(t, "strace")
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+	says(t, c, true, "user create app")
+	dir := t.TempDir()
+	trace := func(line string, options ...string) string {
+		out, err := os.Create(filepath.Join(dir, "out"))
+		check(t, err)
+		defer out.Close()
+		args := slices.Concat([]string{"-f", "-y", "-e", "trace=fsync,/^rename"}, options,
+			[]string{testcluster.Binary(t)}, strings.Fields(line))
+		var said strings.Builder
+		cmd := exec.CommandContext(t.Context(), strace, args...)
+		cmd.Env, cmd.Stdin = environment(c), strings.NewReader(strings.Join(c.Shares, "\n"))
+		cmd.Stdout, cmd.Stderr = out, &said
+		if err := cmd.Run(); err != nil {
+			t.Fatalf("%s: %v: %s", line, err, &said)
+		}
+		return said.String()
+	}
+
+	for line, want := range map[string]bool{"operator rekey -o json": true, "access-key create app": true,
+		"key list": false} {
+		if said := trace(line); strings.Contains(said, "fsync(1<") != want {
+			t.Errorf("%s: want a sync: %v, got %s", line, want, said)
+		}
+	}
+	if said := trace("access-key create app", "-e", "inject=fsync:error=EIO"); !strings.Contains(said, "Warning") {
+		t.Errorf("a failed sync: %s", said)
+	}
+}
