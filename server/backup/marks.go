@@ -133,36 +133,41 @@ func CheckMarksFile(dir string) error {
 	return nil
 }
 
-// plausible leaves out the pauses that contain the state's own log time, and the marks that only they explain. Such a
-// pause comes from a damaged file of a release before 9, and would mark every new backup.
-func (m marks) plausible(v *fsm.View) marks {
+// repaired removes each pause that contains the state's own log time. It comes from a damaged file of a release before
+// 9, and would mark every new backup. The backups that only it has marked count as merged, because other nodes would
+// bring a removed mark back.
+func (m marks) repaired(v *fsm.View) marks {
 	setBack, _ := v.Revision(fsm.KindRestore, fsm.SetBackID)
 	now := &archive.Manifest{Epoch: v.Epoch(), LogTime: v.LogTime()}
-	var wrong, pauses []span
-	for _, p := range m.Pauses {
-		if p.SetBack == setBack && p.has(now) {
-			wrong = append(wrong, p)
-		} else {
-			pauses = append(pauses, p)
+	isWrong := func(p span) bool { return p.SetBack == setBack && p.has(now) }
+	all := m.Pauses
+	m.Pauses = slices.DeleteFunc(slices.Clone(all), isWrong)
+
+	var add marks
+	for _, wrong := range all {
+		if !isWrong(wrong) {
+			continue
+		}
+		if !slices.ContainsFunc(m.Pauses, func(intact span) bool { return intact.From == wrong.From }) {
+			wrong.To = now.LogTime - 1 // Its real end is unknown, so every earlier backup in it may be ahead.
+			add.Pauses = append(add.Pauses, wrong)
+			continue
+		}
+
+		for _, s := range m.Ahead {
+			marked := &archive.Manifest{Epoch: s.Epoch, LogTime: s.From}
+			if wrong.has(marked) && !anyHas(m.Pauses, marked) && s.Index <= v.Index() {
+				add.Merged = append(add.Merged, s)
+			}
 		}
 	}
-
-	m.Pauses = pauses
-	m.Ahead = slices.DeleteFunc(slices.Clone(m.Ahead), func(s span) bool {
-		marked := &archive.Manifest{Epoch: s.Epoch, LogTime: s.From}
-		// Without an intact copy of the pause, the mark may be right.
-		intact := func(p span) bool {
-			return slices.ContainsFunc(wrong, func(w span) bool { return w.From == p.From && w.has(marked) })
-		}
-		return slices.ContainsFunc(pauses, intact) && !anyHas(pauses, marked) && s.Index <= v.Index()
-	})
-	return m
+	return m.with(add)
 }
 
 func marksIn(v *fsm.View) (marks, error) {
 	r, _ := v.Get(fsm.KindRestore, marksID)
 	m, err := decodeMarks(r.Body)
-	return m.plausible(v), err
+	return m.repaired(v), err
 }
 
 // Merges are the states that a cluster has merged completely.
@@ -219,10 +224,12 @@ func (k *Keeper) mark(add marks) (marks, error) {
 	r, _ := v.Get(fsm.KindRestore, marksID)
 	shared, unreadable := decodeMarks(r.Body)
 	err = errors.Join(err, unreadable)
+	all := shared.with(k.marks).repaired(v)
+	k.marks = k.marks.repaired(v)
 	if next := k.marks.encodeFile(); err == nil && !bytes.Equal(next, body) {
 		err = platform.ReplaceFile(k.MarksFile, next)
 	}
-	return shared.with(k.marks).plausible(v), err
+	return all, err
 }
 
 // replicate adds to the cluster's marks, if its level allows that.
@@ -231,7 +238,7 @@ func (k *Keeper) replicate(ctx context.Context, add marks) (err error) {
 		v := k.FSM.View()
 		old, _ := v.Get(fsm.KindRestore, marksID)
 		shared, unreadable := decodeMarks(old.Body)
-		body := shared.with(add).encode()
+		body := shared.with(add).repaired(v).encode()
 		if unreadable != nil || !level.Taken(v, level.BackupMarks) || bytes.Equal(body, old.Body) {
 			return unreadable
 		}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
 )
 
 // looks lets the nodes check their store as often as they would in two minutes of light traffic.
@@ -42,14 +44,16 @@ func TestClusterLeavesTheLoopOfADamagedPause(t *testing.T) {
 
 		// This is what release 8 has replicated by the time that it is upgraded.
 		damaged := n.marks.Pauses[len(n.marks.Pauses)-1]
-		damaged.To ^= 1 << 45
+		damaged.To += 1 << 27
 		m := n.newest.manifest
-		c.must(n.Keeper.replicate(c.Context(),
-			marks{Pauses: []span{damaged}, Ahead: []span{spanOf(m.Epoch, m.Index, m.LogTime)}}))
+		c.put(fsm.KindRestore, marksID,
+			n.marks.with(marks{Pauses: []span{damaged}, Ahead: []span{spanOf(m.Epoch, m.Index, m.LogTime)}}).encode())
 
 		n = c.node("a", true, n.Keeper.MarksFile)
 		c.looks(n)
-		c.count(1)
+		c.count(2) // The marked one does not count as that of its period.
+		c.ahead(n, "")
+		c.days(2, n) // This passes the end of the damaged pause.
 		c.ahead(n, "")
 
 		lost, _ := c.lose(1) // A real revert is still found.
