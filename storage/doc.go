@@ -35,8 +35,8 @@
 //	auto-unseal.stopped    none                  no effect; its text is a note      the unseal program may run again
 //	before-restore/*       as any backup         cannot be merged or restored       no effect
 //	set-aside.json         none                  stops                              no rejoin is under way
-//	left-behind-*/         a data directory; its left-behind.json has no checksum. If either is damaged, a rejoin
-//	                       reports it. Its changes are lost unless they were merged
+//	left-behind-*/         a data directory; its left-behind.json has no checksum. If a part that the
+//	                       state needs is damaged, the rejoin fails. If it is missing, unmerged changes are lost
 //
 // # Faults and their effects
 //

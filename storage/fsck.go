@@ -19,8 +19,7 @@ import (
 // Advice tells the operator how to handle a damaged data directory. Following it destroys no data, whatever the state
 // of the other members.
 const Advice = "move the data directory away and keep it, then start the node with an empty one: it joins as a new " +
-	"member and copies the state from the other members; if no other member has the state, see whether " +
-	"'lockstep operator recover --dry-run' can read the directory, or else restore a backup"
+	"member and copies the state from the other members; if no other member has the state, restore a backup"
 
 // LostLogAdvice is Advice for a directory that has lost its log.
 const LostLogAdvice = "put raft/raft.db back if it still exists. Otherwise start the node, and the other members " +
@@ -29,7 +28,7 @@ const LostLogAdvice = "put raft/raft.db back if it still exists. Otherwise start
 
 // ErrLogLost is the damage that LogLost finds.
 var ErrLogLost = errors.New("the Raft log (raft/raft.db) is missing or was emptied, so this node has lost " +
-	"every change since its last snapshot, including new keys and revocations")
+	"every change that no snapshot has, including new keys and revocations")
 
 // CurrentTermKey is the key under which Raft keeps its term in the stable store.
 const CurrentTermKey = "CurrentTerm"
@@ -50,7 +49,10 @@ func LogLost(l *LogStore, s *SnapshotStore) (bool, error) {
 	return len(ids) > 0, err
 }
 
-func withAdvice(err error) error { return fmt.Errorf("%w; %s", err, Advice) }
+func withAdvice(err error) error {
+	return fmt.Errorf("%w; %s. Before a restore, check with 'lockstep operator fsck' whether the state can still be "+
+		"read", err, Advice)
+}
 
 // CheckStart checks that the log and the snapshots together hold every entry that is needed to start. Call it before
 // raft.NewRaft, which panics on a missing entry and starts with an empty state if every snapshot is damaged.
@@ -107,8 +109,9 @@ func checkStart(tail span, s *SnapshotStore) error {
 
 // FsckOptions supplies the checks that Fsck cannot perform itself. A nil function skips its check.
 type FsckOptions struct {
-	Snapshot func(r io.Reader) error               // verifies the state in a snapshot
+	Snapshot func(r io.Reader) error               // verifies the state in each snapshot, the newest first
 	Command  func(index uint64, data []byte) error // decodes the data of a command entry
+	LogLost  func(*LogStore) bool                  // reports whether the node has recorded that loss
 }
 
 // Report holds the findings of Fsck. Problems is empty if the directory is intact.
@@ -224,6 +227,7 @@ func (r *Report) checkLog(path string, found []span, s *SnapshotStore, o FsckOpt
 		}
 	}
 	r.LogLost, err = LogLost(l, s)
+	r.LogLost = r.LogLost || (o.LogLost != nil && o.LogLost(l))
 	return err
 }
 

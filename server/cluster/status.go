@@ -82,6 +82,8 @@ const revertedLeaderAdvice = "If most voters were put back and writes keep faili
 func (n *Node) advice(s Status) string {
 	lacking, outcast := n.awaitedVoters.Load(), n.rejectedReason.Load()
 	switch {
+	case s.Quarantined != "" && n.raft.LogLost():
+		return s.Quarantined + "; " + storage.ErrLogLost.Error()
 	case s.Quarantined != "":
 		return s.Quarantined
 	case s.Split:
@@ -92,9 +94,13 @@ func (n *Node) advice(s Status) string {
 		return *outcast
 	case s.LeaderName == "" && lacking != nil && *lacking != "":
 		if n.raft.LogLost() {
-			return storage.ErrLogLost.Error() + "; " + *lacking
+			return storage.ErrLogLost.Error() + "; " + *lacking + ". To continue from this node's snapshot, stop it " +
+				"and run 'lockstep operator recover'"
 		}
 		return *lacking
+	case s.LeaderName == "" && n.raft.LastIndex() == 0 && n.id.cfg.Dir.ClusterID() != "":
+		return storage.ErrLogLost.Error() + ", and it has no snapshot. It waits for another member. If none has the " +
+			"state, move the data directory away and restore a backup"
 	case outcast != nil:
 		return *outcast
 	case n.raft.Doubt() == consensus.DoubtDataLost && s.LeaderName != "":

@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -24,6 +25,7 @@ func Fsck(dir string) (Report, error) {
 	found, err := storage.Fsck(dir, storage.FsckOptions{
 		Snapshot: func(r io.Reader) error { _, err := fsm.VerifySnapshot(r); return err },
 		Command:  func(_ uint64, data []byte) error { _, err := fsm.DecodeCommand(data); return err },
+		LogLost:  consensus.RecordsLostLog,
 	})
 	r := Report{found, DamageAdvice}
 	switch {
@@ -33,7 +35,9 @@ func Fsck(dir string) (Report, error) {
 	case found.LogLost:
 		r.Advice = storage.LostLogAdvice
 	case len(found.Problems) > 0:
-		r.Advice = "the state can still be read, but the node may not start. In that case, " + DamageAdvice
+		r.Advice = "the state can still be read, but the node may not start. In that case, move the data directory " +
+			"away and keep it, then start the node with an empty one. If no other member has the state, use " +
+			"'lockstep operator recover' on a copy of this directory instead"
 	default:
 		r.Advice = "the node can start, and its state is intact"
 	}

@@ -56,24 +56,28 @@ func ReadStateBeside(dir string, how fsm.Loading) (State, error) {
 	var failed, noRoom error
 	options := fsm.Options{Fatal: func(err error) { failed = err }}
 	state := fsm.New(options)
-	report, err := storage.Fsck(dir, storage.FsckOptions{Snapshot: func(r io.Reader) error {
-		next := fsm.New(options)
-		shared := append(slices.Clip(how.Shared), state.View())
-		if err := next.Load(r, fsm.Loading{Shared: shared, Fits: how.Fits}); errors.Is(err, fsm.ErrNoRoom) {
-			noRoom = err // That is no damage.
-			return nil
-		} else if err != nil {
+	loaded := false
+	loadNewest := func(r io.Reader) error {
+		if loaded {
+			_, err := fsm.VerifySnapshot(r)
 			return err
 		}
-		if next.View().Index() >= state.View().Index() {
-			state = next
+
+		next := fsm.New(options)
+		err := next.Load(r, how)
+		if errors.Is(err, fsm.ErrNoRoom) {
+			noRoom, loaded = err, true // That is no damage.
+			return nil
+		} else if err == nil {
+			state, loaded = next, true
 		}
-		return nil
-	}})
+		return err
+	}
+	report, err := storage.Fsck(dir, storage.FsckOptions{Snapshot: loadNewest, LogLost: consensus.RecordsLostLog})
 	if noRoom != nil {
 		return State{}, noRoom
 	}
-	damage := report.Problems
+	damage, logLost := report.Problems, report.LogLost
 	superseded := func(s storage.SnapshotReport) bool { return s.Problem == "" && s.Term > report.LastTerm }
 	if slices.ContainsFunc(report.Snapshots, superseded) {
 		report.Last = 0 // The log entries after that snapshot were never committed.
@@ -95,7 +99,7 @@ func ReadStateBeside(dir string, how fsm.Loading) (State, error) {
 			DamageAdvice)
 	}
 	return State{NodeID: report.NodeID, Last: max(report.Last, report.Covered, state.View().Index()), Damage: damage,
-		LogLost: report.LogLost, view: state.View()}, nil
+		LogLost: logLost, view: state.View()}, nil
 }
 
 // Changed returns the time of the last change in the state, by the cluster's clocks.

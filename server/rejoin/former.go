@@ -111,6 +111,9 @@ func (n *Node) readKept(k kept) (*fsm.View, error) {
 		}
 		n.refusals[k.aside.NodeID] = refusal{err, limit, time.Now().Add(time.Minute)}
 	}
+	for _, problem := range s.Damage {
+		n.Logger.Warn("the state from before the rejoin is damaged", "path", k.aside.Path, "problem", problem)
+	}
 	return s.View(), err
 }
 

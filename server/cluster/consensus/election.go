@@ -153,23 +153,3 @@ func newElectionTimer(n *Node) *electionTimer {
 		},
 	}
 }
-
-const never = 100 * 365 * 24 * time.Hour // Raft may double it.
-
-// resumeElections lets a node that has lost its log stand for election again, once a leader or an operator's failover
-// has taken charge of it. Until then its timeouts are endless, because a sole voter would elect itself without asking
-// anyone, and serve its snapshot.
-func (n *Node) resumeElections() {
-	if !n.abstains.Swap(false) {
-		return
-	}
-
-	n.elections.mu.Lock() // It also changes Raft's configuration.
-	defer n.elections.mu.Unlock()
-	c := n.ReloadableConfig()
-	c.HeartbeatTimeout, c.ElectionTimeout = n.cfg.Raft.HeartbeatTimeout, n.cfg.Raft.ElectionTimeout
-	_ = n.ReloadConfig(c) // Raft accepted these values at other starts.
-}
-
-// LogLost reports whether this node has lost its log, and has not heard from a leader since.
-func (n *Node) LogLost() bool { return n.abstains.Load() }

@@ -83,12 +83,14 @@ func (n *Node) Continue(ctx context.Context, term uint64, servers []raft.Server,
 		}
 		next.Servers = append(next.Servers, s)
 	}
-
-	defer n.resumeElections()
 	// The log stores both entries in one transaction.
-	return n.appendLocally(ctx, term, last+2,
+	err = n.appendLocally(ctx, term, last+2,
 		&raft.Log{Index: last + 1, Term: term, Type: raft.LogCommand, Data: command},
 		&raft.Log{Index: last + 2, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(next)})
+	if err != nil {
+		return err
+	}
+	return n.resumeElections()
 }
 
 // unconfirmed returns the ids and events of the transactions up to an index that this node has never applied.

@@ -24,7 +24,8 @@ const progressKey = "lockstep.memory"
 // progressRecord is the durable record of this node's own progress and of the progress that other nodes have reported
 // to it. A node's progress is how often it has started and how far it has applied the log.
 //
-//	{0: schema 1, 1: starts, 2: mark, 3: applied, 4: born ns, 5: doubt, 6: above, 7: [{1: node id, 2: starts, 3: mark, 4: applied}, ...]}
+//	{0: schema 1, 1: starts, 2: mark, 3: applied, 4: born ns, 5: doubt, 6: above,
+//	 7: [{1: node id, 2: starts, 3: mark, 4: applied}, ...], 8: log lost}
 type progressRecord struct {
 	Schema  uint8          `cbor:"0,keyasint"`
 	Starts  uint64         `cbor:"1,keyasint"` // number of times this node has started on this directory
@@ -34,6 +35,7 @@ type progressRecord struct {
 	Doubt   Doubt          `cbor:"5,keyasint"`
 	Above   uint64         `cbor:"6,keyasint"` // highest start count that another member has recorded for this node
 	Others  []peerProgress `cbor:"7,keyasint"`
+	LogLost bool           `cbor:"8,keyasint,omitempty"` // see Node.LogLost
 }
 
 // peerProgress is the progress that another node last reported.
@@ -103,7 +105,7 @@ func openProgressStore(store *storage.LogStore, logLost bool, now time.Duration)
 		k.m.Doubt = max(k.m.Doubt, DoubtCopied)
 	}
 	if logLost {
-		k.m.Doubt = DoubtDataLost
+		k.m.Doubt, k.m.LogLost = DoubtDataLost, true
 	}
 	k.m.Schema, k.m.Born = 1, born
 	k.m.Starts++

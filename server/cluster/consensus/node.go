@@ -88,7 +88,6 @@ type Node struct {
 	sizes        entrySizes // used only by the goroutine that applies entries
 
 	trouble       atomic.Pointer[error] // why the log cannot be written; nil if it can
-	abstains      atomic.Bool           // see resumeElections
 	withdrawn     atomic.Bool           // Withdraw was called
 	configIndex   atomic.Uint64         // index of the last committed configuration applied on this node
 	leaderChanges atomic.Uint64         // number of leader changes observed
@@ -156,9 +155,8 @@ func (n *Node) start() (err error) {
 	if n.progress, err = openProgressStore(n.store, logLost, n.cfg.Boot()); err != nil {
 		return errors.Join(err, n.store.Close())
 	}
-	if logLost {
+	if n.LogLost() {
 		n.log.Error(storage.ErrLogLost.Error())
-		n.abstains.Store(true)
 	}
 	logger := newRaftLogger(n.cfg.RaftLogger)
 	n.accepted.StreamLayer = n.cfg.Transport.RaftLayer()
@@ -206,7 +204,7 @@ func (n *Node) config(logger hclog.Logger) *raft.Config {
 	c.ShutdownOnRemove = false // A removed node keeps running, so that it can report its removal.
 	c.NoLegacyTelemetry = true
 	c.Logger = logger
-	if n.abstains.Load() {
+	if n.LogLost() {
 		c.HeartbeatTimeout, c.ElectionTimeout = never, never
 	}
 	return &c
@@ -326,7 +324,6 @@ func (n *Node) LeaderChanges() uint64 { return n.leaderChanges.Load() }
 func (n *Node) observe(o *raft.Observation) bool {
 	if l, ok := o.Data.(raft.LeaderObservation); ok && l.LeaderID != "" {
 		n.leaderChanges.Add(1)
-		n.resumeElections()
 		n.elections.reset()
 	}
 	n.signals.wakeups.fire()

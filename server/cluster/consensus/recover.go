@@ -231,6 +231,6 @@ func resetProgress(log *storage.LogStore) error {
 	if err != nil {
 		return err
 	}
-	m.Doubt, m.Others = NoDoubt, nil
+	m.Doubt, m.Others, m.LogLost = NoDoubt, nil, false
 	return log.SetNote(progressKey, rpc.Encode(m))
 }

@@ -327,7 +327,7 @@ func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
 			return
 		}
 	}
-	if err := n.progress.clearDoubt(); err != nil {
+	if err := errors.Join(n.resumeElections(), n.progress.clearDoubt()); err != nil {
 		n.log.Warn("this node has caught up but could not record its new status on disk", "error", err)
 		return
 	}

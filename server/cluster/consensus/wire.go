@@ -264,7 +264,7 @@ func (n *Node) mayVote(candidate raft.Server, c candidacy) error {
 	if err := n.checkFirstReportsDone(); err != nil {
 		return err
 	}
-	if n.HasServer(n.id) {
+	if n.HasServer(n.id) || n.LogLost() {
 		return n.checkVoteAllowed(candidate, c)
 	}
 	if c.log.Index <= formationEntry {
