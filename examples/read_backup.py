@@ -124,14 +124,27 @@ def multiply(a: int, b: int) -> int:
     return product
 
 
+def compact(text: str) -> str:
+    """Removes the line breaks, hyphens and quotation marks of a copied share."""
+    return re.sub(r"[^a-z0-9]", "", text.lower())
+
+
+def ask_for_share(label: str) -> str:
+    """Reads one share, which may have several lines."""
+    share = compact(getpass.getpass(f"{label} (not shown): "))
+    while len(share) < 99:
+        share += compact(getpass.getpass(f"The remaining {99 - len(share)} characters (not shown): "))
+    return share
+
+
 def unseal_key(config: Fields) -> bytes:
     """Reads the shares, checks each one, and combines them."""
     if sys.stdin.isatty():
-        text = " ".join(getpass.getpass(f"Share {i + 1} of {config[4]} (not shown): ") for i in range(config[4]))
+        text = " ".join(ask_for_share(f"Share {i + 1} of {config[4]}") for i in range(config[4]))
     else:
         text = saved_text(sys.stdin.buffer.read())
     points = {}
-    for i, word in enumerate(re.findall(r"lockstep1(?:(?!lockstep1)[a-z0-9])*", text.lower()), 1):
+    for i, word in enumerate(re.findall(r"lockstep1(?:(?!lockstep1)[a-z0-9]){0,90}", compact(text)), 1):
         name = f"share {i} of the input"
         share = decode_share(word, name)
         require(share[9:17] == config[3], f"{name} is from another cluster, or from before or after a rekey")

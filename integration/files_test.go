@@ -103,6 +103,17 @@ func TestSoleVoterWithoutItsLog(t *testing.T) {
 	says(t, c, true, "operator snapshot merge --dry-run "+kept, "raft.db")
 }
 
+func TestSoleVoterWithoutLogOrSnapshot(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+	n := c.Nodes[0]
+	n.Stop()
+	check(t, os.Remove(logFile(n)))
+	says(t, c, false, "operator fsck "+n.DataDir(), "raft.db", "restore a backup")
+	n.Start()
+	says(t, c, false, "doctor", "raft.db", "restore a backup")
+}
+
 func TestAllVotersWithoutTheirLogs(t *testing.T) {
 	c, key := withSnapshots(t, 3)
 	c.Stop()
@@ -137,6 +148,39 @@ func TestOneVoterWithoutItsLogRepairsItself(t *testing.T) {
 		return err
 	})
 	createKey(t, n.Client(), "after")
+}
+
+// The snapshot of a recovery has one voter, which must not elect itself beside the leader of the later members.
+func TestFormerSoleVoterWithoutItsLog(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{})
+	first := c.Leader()
+	others := c.Followers()
+	c.Stop()
+	c.EndInvariants()
+	says(t, c, true, "operator recover --yes --data-dir "+first.DataDir())
+	for _, n := range others {
+		n.Wipe()
+	}
+	restart := func() {
+		for _, n := range c.Nodes {
+			n.Start()
+		}
+		c.Unseal()
+	}
+	restart()
+	c.Eventually(time.Minute, "three voters", func(ctx context.Context) error {
+		if h, err := first.Client().Health(ctx); err != nil || h.Voters < 3 {
+			return notYet("%+v, %v", h, err)
+		}
+		return nil
+	})
+	key := createKey(t, first.Client(), "only in the log")
+
+	c.Stop()
+	check(t, os.Remove(logFile(first)))
+	restart()
+	check(t, roundTrip(background(t), key, first.Client(), others[0].Client()))
 }
 
 // damageEntry flips a bit in the first or the last entry of a stopped node's log.
@@ -249,6 +293,9 @@ func TestPaperShares(t *testing.T) {
 	check(t, err)
 	says(t, c, true, "operator unseal", "unsealed")
 	says(t, c, true, "operator unseal", "1, 2, 3, 4, 5 (of 5)")
+
+	says(t, c, false, "operator snapshot merge "+c.Shares[0][:60], "stat [key share]: no such file")
+	says(t, c, false, "operator unseal "+c.Shares[0], "put quotes around")
 
 	c.Shares[1] = c.Shares[1][:36] + "1" + c.Shares[1][37:]
 	says(t, c, false, "operator unseal", "Entry 2 failed", "character 37 is wrong", "Entry 5 is share 5, and is valid")

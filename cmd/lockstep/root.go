@@ -47,12 +47,13 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 	if err == nil {
 		return 0
 	}
+	message := cli.HideShares(cli.OneLine(err))
 	last := nonblock.ExitWriter(s.Err) // The process must exit even if nothing reads its standard error.
 	if cli.IsUsageError(err) || !errors.As(err, new(runError)) {
-		fmt.Fprintf(last, "lockstep: %s (see '%s --help')\n", cli.OneLine(err), cmd.CommandPath())
+		fmt.Fprintf(last, "lockstep: %s (see '%s --help')\n", message, cmd.CommandPath())
 		return 2
 	}
-	fmt.Fprintf(last, "lockstep: %s\n", cli.OneLine(err))
+	fmt.Fprintf(last, "lockstep: %s\n", message)
 	if e, ok := errors.AsType[runcmd.StartError](err); ok {
 		return e.Status()
 	}

@@ -86,8 +86,11 @@ const maxWords = 1024
 // begins. Other words are returned too, so that a damaged share is rejected instead of skipped.
 func Split(text string) (distinct []string) {
 	for _, word := range words(text) {
-		if !slices.Contains(distinct, word) && len(distinct) <= maxWords {
+		if !slices.Contains(distinct, word) {
 			distinct = append(distinct, word)
+		}
+		if len(distinct) > maxWords {
+			break
 		}
 	}
 	return distinct
@@ -116,12 +119,18 @@ func isSeparator(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRun
 
 func begins(text string) bool { return start.MatchString(text) }
 
+// Resembles reports whether a text may be part of a share, even with a mistyped prefix. A secret access key is shorter.
+func Resembles(text string) bool { return begins(text) || len(Compact(text)) > Length/2 }
+
 // Cut splits a text after the line that ends its last share, if it has one. If that share is too short, Cut returns it
 // separately as begun, with the number of characters that it lacks.
 func Cut(text string) (shares, begun, rest string, lacks int) {
-	found := start.FindAllStringIndex(text, -1)
-	if found == nil {
+	blank := func(note string) string { return strings.Repeat(" ", len(note)) }
+	found := start.FindAllStringIndex(annotations.ReplaceAllStringFunc(text, blank), -1)
+	if found == nil && !Resembles(text) {
 		return text, "", "", 0
+	} else if found == nil {
+		found = [][]int{{0}}
 	}
 
 	last := found[len(found)-1][0]

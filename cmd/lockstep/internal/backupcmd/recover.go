@@ -146,11 +146,11 @@ func (a commands) inspectDataDir(dir string) (recoverAnswer, error) {
 
 // describeLoss describes the changes that a recovery from this directory would lose.
 func (r recoverAnswer) describeLoss() string {
-	if r.Heard > r.Last {
-		return fmt.Sprintf("the changes after index %d; the cluster reached at least index %d", r.Last, r.Heard)
-	}
 	if r.LogLost {
 		return fmt.Sprintf("all changes after index %d; their number is unknown, because the log is lost", r.Last)
+	}
+	if r.Heard > r.Last {
+		return fmt.Sprintf("the changes after index %d; the cluster reached at least index %d", r.Last, r.Heard)
 	}
 	return fmt.Sprintf("any changes after index %d; this node knows of no such changes", r.Last)
 }

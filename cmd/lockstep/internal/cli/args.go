@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +25,9 @@ func Between(least, most int, names ...string) cobra.PositionalArgs {
 		}
 		if len(args) > most && HasShare(args[most]) {
 			return fmt.Errorf("too many arguments: found a key share after %s", text.Count(most, "other argument"))
+		}
+		if len(args) > most && HasShare(strings.Join(args, "")) {
+			return errors.New("too many arguments: put quotes around a key share that contains spaces")
 		}
 		if len(args) > most {
 			return fmt.Errorf("too many arguments: %q", args[most])

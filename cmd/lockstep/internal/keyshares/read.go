@@ -58,7 +58,7 @@ func prompt(a *cli.App) ([]byte, error) {
 		}
 		entered := string(raw)
 		raw.Wipe()
-		if strings.TrimSpace(entered) == "" {
+		if len(sharetext.Split(entered)) == 0 { // It may be a label.
 			continue
 		}
 		if strings.HasPrefix(sharetext.Compact(entered), sharetext.Prefix) { // The holder starts over.

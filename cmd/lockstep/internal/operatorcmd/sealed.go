@@ -107,6 +107,10 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 // checkShares submits every share to an unsealed node, which only verifies it. It returns the first error.
 func (a commands) checkShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
 	shares []kms.SensitiveString, result *unsealResult) (first error) {
+	// The saved output of init has other words too.
+	isOther := func(word kms.SensitiveString) bool { return !sharetext.Resembles(string(word)) }
+	shares = append(shares[:1], slices.DeleteFunc(shares[1:], isOther)...)
+
 	var verdicts []string
 	for i, share := range shares {
 		answer, err := keyshares.Submit(ctx, c, r, shares[i:i+1])
