@@ -8,8 +8,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 )
 
-// gateNode adapts a cluster.Node to the gate.Node interface. It converts the errors of the methods to *kms.Error.
-type gateNode struct{ *cluster.Node }
+// gateNode adapts a cluster.Node to the gate.Node interface. It converts the errors of the methods to *kms.Error. Every
+// request needs a lease or a confirmation, so both also check the partition.
+type gateNode struct {
+	*cluster.Node
+	partition *partitionGuard
+}
 
 // Propose implements gate.Node.
 func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
@@ -24,14 +28,19 @@ func (n *node) propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
 }
 
 // Confirm implements gate.Node.
-func (r gateNode) Confirm(ctx context.Context) error { return kmserr.From(r.Node.Confirm(ctx)) }
+func (r gateNode) Confirm(ctx context.Context) error {
+	if err := r.Node.Confirm(ctx); err != nil {
+		return kmserr.From(err)
+	}
+	return r.partition.await(ctx)
+}
 
 // Lease implements gate.Node.
 func (r gateNode) Lease() error {
 	if err := r.Node.Lease(); err != nil {
 		return kmserr.From(err)
 	}
-	return nil
+	return r.partition.check()
 }
 
 // AwaitAll implements gate.Node.

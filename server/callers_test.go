@@ -24,6 +24,7 @@ var openMethods = map[string]string{
 	"seal.share":     "a sealed node may not know the members, and a share proves itself",
 	"seal.held":      "whether an operator has sealed the node is no secret",
 	"seal.status":    "nor is whether it is sealed",
+	"node.partition": "nor is the partition, which a joining node needs",
 }
 
 // outsiderOf returns a peer that has a certificate from the cluster's CA, and is not a member.

@@ -101,10 +101,8 @@ func readFiles(cfg config.Node) (*configFiles, error) {
 	return f, nil
 }
 
-// Check validates cfg and the files that it names. It returns the errors that New would return and the warnings that
-// the node would give. It opens no data directory, collector or port, and writes nothing, so it is safe to call while
-// the node is running.
-func Check(cfg config.Node) (warnings []string, err error) {
+// readUsableFiles is like readFiles, but also refuses files with which the node would start and serve nobody.
+func readUsableFiles(cfg config.Node) (*configFiles, error) {
 	f, err := readFiles(cfg)
 	if err != nil {
 		return nil, err
@@ -113,6 +111,39 @@ func Check(cfg config.Node) (warnings []string, err error) {
 		return nil, fmt.Errorf("api_tls: the certificate has expired on %s, so clients refuse it. The node would "+
 			"still start, because the other nodes depend on this node",
 			api.cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
+	}
+	return f, nil
+}
+
+// CheckAccess is offline.CheckAccess for the files that a node reads.
+func CheckAccess(cfg config.Node, configFile string) (warnings []string, checked bool, err error) {
+	groups := []config.TLSFiles{cfg.PeerTLS, cfg.APITLS, cfg.KMIPTLS, keyStoreFiles(&cfg)}
+	for _, text := range cfg.Audit.Sinks {
+		if u, err := sink.Parse(text); err == nil {
+			groups = append(groups, sinkTLSFiles(u))
+		}
+	}
+
+	var needed, optional []string
+	for _, g := range groups {
+		needed = append(needed, g.CAFile, g.CertFile, g.KeyFile)
+	}
+	for _, scheme := range []string{provider.SchemeFile, provider.SchemeExec} {
+		if path, ok := strings.CutPrefix(cfg.AutoUnseal, scheme); ok {
+			optional = append(optional, path)
+		}
+	}
+	slices.Sort(needed)
+	return offline.CheckAccess(cfg.DataDir, configFile, slices.Compact(needed), optional)
+}
+
+// Check validates cfg and the files that it names. It returns the errors that New would return and the warnings that
+// the node would give. It opens no data directory, collector or port, and writes nothing, so it is safe to call while
+// the node is running.
+func Check(cfg config.Node) (warnings []string, err error) {
+	f, err := readUsableFiles(cfg)
+	if err != nil {
+		return nil, err
 	}
 	now := time.Now()
 	if warnings, err = checkAuditFiles(cfg); err != nil {

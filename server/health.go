@@ -35,7 +35,13 @@ func (n *node) health(st cluster.Status) sys.Health {
 		h.UnsealClusters = &all
 		h.Epoch, _ = n.dir.Epochs()
 	}
-	lease := n.cluster.Lease()
+	h.WouldNotStart = n.watch.wouldNotStart.Load()
+	if held := n.dir.OperatorSeal(); h.Sealed && held.Damaged && !held.Cluster {
+		h.SealedBy = wire.SealedByDamage
+	} else if h.Sealed && (held.Node || held.Cluster) {
+		h.SealedBy = wire.SealedByOperator
+	}
+	lease := n.lease()
 	blocked := n.audit.Blocked()
 	stopping := n.stopping.Load()
 	h.CanServeCrypto = h.Initialized && !h.Sealed && lease == nil && !blocked && !stopping
@@ -62,6 +68,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 		h.Reason = string(rpc.KindQuarantined)
 	case st.DiskTrouble != "":
 		h.Reason = string(rpc.KindDisk)
+	case n.partition.problem() != "":
+		h.Reason = string(wire.WarningPartition)
 	case h.Sealed:
 		h.Reason = string(kms.CodeSealed)
 	case blocked:
@@ -75,9 +83,12 @@ func (n *node) health(st cluster.Status) sys.Health {
 	case !st.ClockOK:
 		h.Reason = "clock"
 	}
-	h.CanWrite = h.CanWrite && h.Initialized && !h.Sealed && !blocked
+	h.CanWrite = h.CanWrite && h.Initialized && !h.Sealed && !blocked && n.partition.problem() == ""
 	return h
 }
+
+// lease returns an error unless the gate would serve a request without asking the leader.
+func (n *node) lease() error { return gateNode{n.cluster, n.partition}.Lease() }
 
 // unreachablePeers returns a list even if it is empty, which tells this release from those that do not check.
 func (n *node) unreachablePeers() *[]wire.UnreachablePeer {

@@ -56,7 +56,7 @@ func (s *Server) serveKMIP() (stop func() <-chan struct{}) {
 // canServe is the health's CanServeCrypto, except that it holds during stop_delay, while load balancers still send
 // clients here.
 func (n *node) canServe() bool {
-	return !n.catalog.Sealed() && n.cluster.Lease() == nil && !n.audit.Blocked()
+	return !n.catalog.Sealed() && n.lease() == nil && !n.audit.Blocked()
 }
 
 func (n *node) knowsKMIPClient(state *tls.ConnectionState) bool {

@@ -65,6 +65,7 @@ type node struct {
 	service      *service.Service
 	anchors      *anchor.Keeper
 	watch        *problemWatcher
+	partition    *partitionGuard
 	gossip       *transport.Gossip
 	metrics      *metrics.Metrics
 	disks        *disk.Disks

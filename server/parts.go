@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/server/rejoin"
@@ -70,6 +71,7 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 		return fmt.Errorf("peer_listen: %w", err)
 	}
 	s.closeOnShutdown("transport", n.transport.Close)
+	rpc.Handle(n.transport, methodPartition, transport.AnyPeer, n.servePartition)
 	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,
 		CommitTimeout: cfg.Raft.CommitTimeout,
 		TrailingBytes: cfg.Raft.TrailingBytes, SnapshotBytes: cfg.Raft.SnapshotBytes,
@@ -82,13 +84,14 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
 	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog,
 		RevocationBound: n.revocationBound, LongestRevocationBound: n.longestRevocationBound,
-		UnfitReason: n.auditProblem, RecordChange: n.recordChange, RecordAdopted: n.recordAdopted,
+		UnfitReason: n.unfitReason, RecordChange: n.recordChange, RecordAdopted: n.recordAdopted,
 		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
 		RaftLogger: s.logs.Of("raft"), Events: n.onClusterEvent, Probe: hooks.Probe})
 	if err != nil {
 		return err
 	}
 	s.closeOnShutdown("replica", n.cluster.Close)
+	s.runInBackground("comparison of partitions", n.comparePartitions)
 	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
 	s.closeOnShutdown("unsealer", func() error { n.unsealer.Close(); return nil })
 	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliverShare,
@@ -106,6 +109,9 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	s.closeOnShutdown("gossip", gossip.Close)
 	return nil
 }
+
+// unfitReason returns why this node should not lead, or "".
+func (n *node) unfitReason() string { return cmp.Or(n.auditProblem(), n.partition.problem()) }
 
 // newService returns the service that carries out the operations of every door.
 func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing provider.Provider, watch gate.Watch) (
@@ -132,7 +138,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 	return service.New(gate.Config{
 		Closing:         closing,
 		Catalog:         n.catalog,
-		Node:            gateNode{n.cluster},
+		Node:            gateNode{n.cluster, n.partition},
 		Cluster:         n,
 		Sites:           gateSites{n},
 		Authenticator:   authenticator,

@@ -113,6 +113,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	n := &node{cfg: cfg, version: hooks.Version, log: s.log, files: files, barrierLock: make(chan struct{}, 1),
 		refusalLogLimit: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
 	n.anchors, n.watch, n.memory = anchor.New(), newProblemWatcher(n), memory.NewMonitor()
+	n.partition = newPartitionGuard()
 	s.node = n
 	n.metrics = n.newMetrics(s.logs.Lost)
 	// Lock the data directory first, so that a second process with the same configuration fails before it touches any
@@ -140,7 +141,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 		return nil, err
 	}
 	watch := status.NewWatch(n.healthForOperators, n.metrics.Gather, time.Now)
-	watch.Limits = n.limitUsage
+	watch.Limits, watch.Settings, watch.Partitions = n.limitUsage, cfg.Alike(), n.partitions
 	watch.FailedHandshakes = func() []kms.FailedHandshake {
 		_, latest := n.doors.FailedHandshakes()
 		return latest

@@ -41,6 +41,7 @@ func (all healthWarnings) fields() (string, *[]wire.NodeWarning) {
 // warnings returns the node's current warnings.
 func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	all := clusterWarnings(st, initialized)
+	all.add(wire.WarningPartition, n.partition.problem())
 	all.add(wire.WarningCutOff, n.cutOffWarning())
 	all.add(wire.WarningScheduleHeld, n.onHoldWarning())
 	all.add(wire.WarningTimeAhead, n.timeAheadWarning())

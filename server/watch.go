@@ -27,7 +27,9 @@ type problemWatcher struct {
 	wakeUp   chan struct{}                  // capacity 1
 	warnings atomic.Pointer[[]codedWarning] // warnings from the last check
 
-	abandonment abandonment
+	abandonment   abandonment
+	config        atomic.Pointer[configWatch]
+	wouldNotStart atomic.Bool
 }
 
 // warning is one problem to report. A warning is logged if the previous check had no equal warning. Its fields must
@@ -115,8 +117,16 @@ func (w *problemWatcher) wake() {
 }
 
 func (w *problemWatcher) check(ctx context.Context, now time.Time) {
+	unapplied, invalid := w.node.reloadTLSFiles(ctx, now), w.config.Load().warnings(w.node)
+	var unusable error
+	if len(unapplied) > 0 { // A restart applies some changes that a reload refuses.
+		_, unusable = readUsableFiles(w.node.cfg)
+	}
+	w.wouldNotStart.Store(unusable != nil || len(invalid) > 0)
+
 	notes := slices.Concat(
-		withCode(wire.WarningTLSReload, w.node.reloadTLSFiles(ctx, now)),
+		withCode(wire.WarningTLSReload, unapplied),
+		withCode(wire.WarningConfigInvalid, invalid),
 		withCode(wire.WarningCertificateExpiry, expiryWarnings(w.node.files.expiries(), now)),
 		withCode(wire.WarningRegionMissing, w.node.regionWarnings()),
 		withCode(wire.WarningMemoryLow, w.node.memoryWarnings()),
@@ -160,6 +170,14 @@ func (n *node) regionWarnings() []warning {
 	}
 	return []warning{{text: "some keys cannot be reached on this node: their region is missing from the " +
 		"'regions' setting", urgent: true, detail: strings.Join(lost, ", ")}}
+}
+
+// partitions returns the node's partition, and any other that stored policies name.
+func (n *node) partitions() (own, foreign string) {
+	if view := n.catalog.View(); view != nil {
+		foreign = view.ForeignARNs().Other
+	}
+	return n.cfg.Partition, foreign
 }
 
 // memoryWarnings warns while the node is short of memory.

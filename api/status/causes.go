@@ -29,6 +29,7 @@ var causes = []cause{
 	{topic: dataDirMissing}, // Other advice may include a restart.
 	{twoClusters, nil, []*Kind{leaders, siteLeaders, unheard, behind, bearing, sealedReason}},
 	// While a node cannot be queried or cannot write, a failover would be premature.
+	{otherNode, []*Kind{peerNetwork, isolated}, []*Kind{unheard}},
 	{topic: wrongHost},
 	{topic: expired},
 	{topic: unknownCA},
@@ -37,6 +38,7 @@ var causes = []cause{
 	{disk, []*Kind{space}, []*Kind{noQuorum, noLease, unheard, bearing, behind, disconnected}},
 	{auditBlocked, []*Kind{auditSink, auditDegraded, space}, auditSymptoms},
 	{digestSplit, []*Kind{toldDigestSplit}, []*Kind{noQuorum}},
+	{partition, []*Kind{toldPartition}, []*Kind{unheard, bearing}},
 	{emptied, nil, append([]*Kind{toldMembership}, quorumSymptoms...)},
 	{stalled, []*Kind{peerNetwork, isolated}, []*Kind{QuorumMissed, AuditUnreadable, noQuorum, noLease, behind, unheard,
 		bearing}},
@@ -53,6 +55,8 @@ var causes = []cause{
 	{topic: notRestored},
 	{topic: siteAlone},
 	{topic: allEmpty},
+	{topic: sealedOnPurpose},
+	{topic: sealedByDamage},
 	{topic: sealedReason},
 	{peerNetwork, nil, []*Kind{AuditUnreadable}},
 	{leftBehind, []*Kind{superseded, unfenced, Unmerged, bearing},

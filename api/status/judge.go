@@ -56,8 +56,10 @@ func (r *Report) Judge(now time.Time) {
 			leading[h.Name] = true
 		}
 		switch {
+		case h.Reason == partition.Check: // It needs a restart before it is worth unsealing.
+			r.Warn(partition, h.Name)
 		case h.Sealed && h.Initialized:
-			r.Warn(sealed, h.Name)
+			r.judgeSealed(n)
 		case isCutOff(h) && h.Reason == string(kms.CodeNoQuorum): // judgeCutOff reports it.
 		case h.Reason == string(kms.CodeNotInitialized):
 			r.judgeEmptyNode(h)

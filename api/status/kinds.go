@@ -34,6 +34,8 @@ var (
 	wrongHost = unreachable.advising("if this is the node's new address, run 'lockstep cert renew FILE --ca DIR " +
 		"--host {host}' on its API certificate (api.pem), and install the file. Update api_addr, peers and any " +
 		"listen address in each node's configuration, and restart the nodes whose configuration changed")
+	otherNode = unreachable.advising("this address leads to the node {other}. Correct the host name in DNS or " +
+		"/etc/hosts, or the forwarding of its port. Do not change a certificate")
 	expired   = unreachable.advising(certificate.Advice)
 	unknownCA = unreachable.advising("the node is running, but its API certificate is from a CA that you do not " +
 		"trust. Check LOCKSTEP_CACERT, or renew the certificate with the right CA: 'lockstep cert renew FILE --ca DIR'")
@@ -71,6 +73,8 @@ var (
 		"restore the missing nodes or the network: the node cannot reach a leader that has a quorum")
 	noQuorum = reason("no_quorum", "not accepting writes, because there is no quorum",
 		"restore nodes or the network until a majority is up; an election takes about a second")
+	partition = reason("partition", "not serving requests, because the partition setting differs from the voters'",
+		"set the partition that the node's message names, and restart and unseal the node")
 	sealConfig = reason("seal_config", "the seal configuration cannot be read",
 		"keep every data directory; the node's log says what is wrong with the seal configuration")
 	sealedReason = reason("sealed", "sealed, and not serving requests",
@@ -85,6 +89,17 @@ var (
 			"part in the failover, or there was none, follow the node's message")
 	sealed            = sealedReason.saying("{node} is sealed").plainly(sealedReason.plainText, "")
 	sealedAndIsolated = sealed.advising(sealed.Advice) // Shares cannot help it yet.
+
+	sealedOnPurpose = kind(Problem, "sealed", "{node} is sealed, because an operator sealed it on purpose",
+		"ask that person before you unseal, because it may be the response to an intrusion. To find out who it was, "+
+			"run 'lockstep audit search --event Seal'. If all nodes are sealed, search their audit files for "+
+			"\"eventName\":\"Seal\" instead. Then run 'lockstep operator unseal --cluster'")
+	sealedBesideOther = sealed.advising("unseal only this node, because another was sealed on purpose: 'lockstep " +
+		"operator unseal --addr {addr}'").like(sealed)
+	sealedByDamage = kind(Problem, "sealed", "{node} is sealed, and its file held.json is damaged",
+		"that file records whether an operator has sealed the node, so the node does not unseal automatically. Check "+
+			"the disk, and 'lockstep audit search --event Seal'. Then run 'lockstep operator unseal --addr {addr}', "+
+			"which replaces the file")
 )
 
 // Nodes without data. Only notRestored, siteAlone and allEmpty may advise a restore or init.
@@ -155,6 +170,9 @@ var (
 		"repair the firewall, DNS or certificates: every node must be able to open new connections to the peer "+
 			"address of every other. Until then, do not stop or restart a node, because the cluster may be running on "+
 			"connections that it cannot open again")
+	otherPeer = peerNetwork.advising("this address leads to the node {other}. On {node}, correct the host name in " +
+		"DNS or /etc/hosts, or the address in peers. Do not change a certificate, and do not restart a node until " +
+		"then").like(peerNetwork)
 	isolated = peerNetwork.advising(peerNetwork.Advice) // One of the two nodes also has no leader.
 	noPeers  = kind(Reminder, "no_peers",
 		"{node} has no other node in its peers setting, so its replacement would start an empty cluster",
@@ -190,6 +208,8 @@ var (
 	toldCutOff      = told.advising(followMessage)
 	timeAhead       = told.advising(followMessage)
 	peersIncomplete = told.advising(followMessage)
+	toldPartition   = told.advising(followMessage)
+	configInvalid   = told.advising(followMessage)
 	tlsReload       = told.advising(followMessage)
 	auditDegraded   = told.advising(followMessage)
 	toldCertificate = told.as(certificate)
@@ -437,6 +457,19 @@ var (
 		"keep backups, and review 'lockstep approval list --exceptions'. If that lists no secret in the mount, its "+
 			"account can keep every version with 'lockstep mount tune PATH --max-versions 0 --drop-oldest=false'. A "+
 			"secret's 251st write then fails until you destroy versions, with approval")
+)
+
+// Settings and credentials.
+var (
+	settingDiffers = kind(Reminder, "setting_differs", "the setting {setting} differs: {values}",
+		"unless a change is being rolled out, give it the same value on every node. Restart and unseal one at a time")
+	foreignARNs = kind(Reminder, "foreign_arns",
+		"policies have ARNs of the partition {foreign}, but the nodes have {own}, so even a Deny has no effect on them",
+		"correct the policies. If the nodes are wrong, as after a restore to new machines, stop all nodes, set "+
+			"partition on each, and start and unseal them")
+	CredentialsRejected = kind(Problem, "credentials",
+		"the cluster rejects these credentials, so most checks did not run",
+		"replace or renew them, or log in again. {advice}")
 )
 
 // The files of a stopped node.

@@ -117,6 +117,8 @@ func (r *Report) judgeUnreachable(n *Reported) {
 	c := r.census()
 	u, err := url.Parse(n.Addr)
 	switch k := connectionKind(n.Error, len(c.silent) < len(r.Nodes)); {
+	case k == wrongHost && err == nil && r.answeringNode(n, u.Hostname()) != "":
+		r.Warn(otherNode, n.Addr, n.Error, r.answeringNode(n, u.Hostname()))
 	case k == wrongHost && err == nil:
 		r.Warn(wrongHost, n.Addr, n.Error, u.Hostname())
 	case k != nil && k != wrongHost:

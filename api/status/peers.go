@@ -2,6 +2,8 @@ package status
 
 import (
 	"fmt"
+	"net"
+	"net/url"
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
@@ -45,6 +47,11 @@ func (r *Report) judgePeers(members []kms.Member) {
 }
 
 func (r *Report) warnUnreachablePeer(from *wire.HealthAnswer, p wire.UnreachablePeer, to ...*wire.HealthAnswer) {
+	if other := answeringPeer(p); other != "" {
+		r.warnOnce(otherPeer.With(from.Name, DescribeUnreachable(p), other))
+		return
+	}
+
 	k := peerNetwork
 	for _, h := range append(to, from) {
 		if h.LeaderName != "" {
@@ -58,6 +65,30 @@ func (r *Report) warnUnreachablePeer(from *wire.HealthAnswer, p wire.Unreachable
 		}
 	}
 	r.warnOnce(k.With(from.Name, DescribeUnreachable(p)))
+}
+
+// answeringNode returns the node whose certificate was presented at another node's address, or "".
+func (r *Report) answeringNode(n *Reported, host string) string {
+	for _, other := range r.Nodes {
+		for _, p := range UnreachablePeers(other.Health) {
+			if peerHost, _, _ := net.SplitHostPort(p.Addr); peerHost == host && answeringPeer(p) != "" {
+				return answeringPeer(p)
+			}
+		}
+	}
+
+	// A name that is on several certificates, such as localhost, identifies no node.
+	var found []string
+	for _, other := range r.Nodes {
+		u, err := url.Parse(other.Addr)
+		if err == nil && other.Health != nil && slices.Contains(certificateHosts(n.Error), u.Hostname()) {
+			found = append(found, other.Health.Name)
+		}
+	}
+	if len(found) != 1 || r.census().members <= len(r.census().current) {
+		return ""
+	}
+	return found[0]
 }
 
 // nodeNamed returns the node of that name if it has responded, and otherwise nil.

@@ -44,6 +44,8 @@ var warningKinds = map[wire.WarningCode]*Kind{
 	wire.WarningWritesStalled:     stalled,
 
 	wire.WarningConnectionsAbandoned: connectionsAbandoned,
+	wire.WarningPartition:            toldPartition,
+	wire.WarningConfigInvalid:        configInvalid,
 }
 
 // WarningCodes returns the warning codes of this release.
@@ -52,7 +54,7 @@ func WarningCodes() []wire.WarningCode {
 }
 
 var reasons = []*Kind{auditBlocked, clock, digestSplit, disk, noLease, noQuorum, notInitialized, quarantined,
-	sealConfig, sealedReason, stopping}
+	partition, sealConfig, sealedReason, stopping}
 
 // reasonKind returns the kind for the reason in a health response.
 func reasonKind(code string) *Kind {
@@ -156,6 +158,10 @@ func collected(a *kms.ClusterStatusAnswer) (all []Finding) {
 			k = *inodesNotice
 		case throttled.Check:
 			k = *throttled
+		case settingDiffers.Check:
+			k = *settingDiffers
+		case foreignARNs.Check:
+			k = *foreignARNs
 		default:
 			continue
 		}
@@ -190,6 +196,20 @@ func connectionKind(err string, othersRespond bool) *Kind {
 		return proxy
 	}
 	return nil
+}
+
+// certificateHosts returns the names that a certificate has, by the error of a connection to another name.
+func certificateHosts(err string) []string {
+	_, hosts, _ := strings.Cut(err, "certificate is valid for ")
+	hosts, _, _ = strings.Cut(hosts, ", not ")
+	return strings.Split(hosts, ", ")
+}
+
+// answeringPeer returns the node that answered in place of an unreachable peer, or "".
+func answeringPeer(p wire.UnreachablePeer) string {
+	_, name, _ := strings.Cut(p.Error, `the peer's certificate names node "`)
+	name, _, _ = strings.Cut(name, `"`)
+	return name
 }
 
 // JudgeConfig adds the findings for the warnings of a stopped node's configuration.

@@ -11,6 +11,21 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
+// judgeSealed never advises to relay shares while that would undo an operator's seal.
+func (r *Report) judgeSealed(n *Reported) {
+	onPurpose := func(n *Reported) bool { return n.Health != nil && n.Health.SealedBy == wire.SealedByOperator }
+	switch h := n.Health; {
+	case onPurpose(n):
+		r.Warn(sealedOnPurpose, h.Name)
+	case h.SealedBy == wire.SealedByDamage:
+		r.Warn(sealedByDamage, h.Name, n.Addr)
+	case slices.ContainsFunc(r.Nodes, onPurpose):
+		r.Warn(sealedBesideOther, h.Name, n.Addr)
+	default:
+		r.Warn(sealed, h.Name)
+	}
+}
+
 // judgeUnseal warns about a node that has an auto-unseal provider but would stay sealed after a restart.
 func (r *Report) judgeUnseal(addr string, h *wire.HealthAnswer) {
 	switch h.AutoUnseal {

@@ -23,6 +23,10 @@ type Watch struct {
 	Limits func() []kms.LimitUsage
 	// FailedHandshakes returns their latest sources on this node. It is optional too.
 	FailedHandshakes func() []kms.FailedHandshake
+	// Settings has those that should be the same on all nodes. It is optional too.
+	Settings map[string]string
+	// Partitions returns the node's partition, and any other that stored policies name. It is optional too.
+	Partitions func() (own, foreign string)
 
 	health func() wire.HealthAnswer
 	gather func() []*dto.MetricFamily
@@ -45,6 +49,7 @@ type nodeReport struct {
 	Minutes map[int64]*callCounts `cbor:"3,keyasint"`
 
 	FailedHandshakes []kms.FailedHandshake `cbor:"4,keyasint,omitempty"`
+	Settings         map[string]string     `cbor:"5,keyasint,omitempty"`
 }
 
 var reportedCounters = []string{"lockstep_audit_missed_records_total", "lockstep_connections_evicted_total",
@@ -63,7 +68,7 @@ func (w *Watch) Report() ([]byte, error) {
 			}
 		}
 	}
-	report := nodeReport{Health: w.health(), Metrics: text.Bytes(), Minutes: w.minutes}
+	report := nodeReport{Health: w.health(), Metrics: text.Bytes(), Minutes: w.minutes, Settings: w.Settings}
 	if w.FailedHandshakes != nil {
 		report.FailedHandshakes = w.FailedHandshakes()
 	}
@@ -119,6 +124,12 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 		if own := byName[m.Name]; own != nil {
 			a.Nodes[i].FailedHandshakes = own.FailedHandshakes
 			r.judgeThrottling(m.Name, own.Minutes, now)
+		}
+	}
+	r.judgeSettings(members, byName)
+	if w.Partitions != nil {
+		if own, foreign := w.Partitions(); foreign != "" {
+			r.Warn(foreignARNs, foreign, own)
 		}
 	}
 	if w.Limits != nil {

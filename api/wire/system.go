@@ -46,6 +46,11 @@ type HealthAnswer struct {
 	// ListsNoPeers says that the cluster has several members, but this node's peers setting names only itself.
 	ListsNoPeers bool `json:"lists_no_peers,omitzero"`
 
+	// SealedBy is "operator" if the node was sealed on purpose, and "damage" if the file that would tell is damaged.
+	SealedBy string `json:"sealed_by,omitempty"`
+	// WouldNotStart says that the node's configuration or certificate files have become unusable since it started.
+	WouldNotStart bool `json:"would_not_start,omitzero"`
+
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
 	// Warnings lists the same problems and any reminders, each with a stable code. It is absent if there are none, and
@@ -74,6 +79,12 @@ type HealthAnswer struct {
 	// own cluster. The list lets two clusters detect that they depend on each other.
 	UnsealClusters *[]string `json:"unseal_clusters,omitempty"`
 }
+
+// The values of HealthAnswer.SealedBy.
+const (
+	SealedByOperator = "operator"
+	SealedByDamage   = "damage"
+)
 
 // UnreachablePeer is a member to which a node cannot open new connections.
 type UnreachablePeer struct {

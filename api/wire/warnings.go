@@ -41,6 +41,8 @@ const (
 	WarningWritesStalled     WarningCode = "writes_stalled"
 
 	WarningConnectionsAbandoned WarningCode = "connections_abandoned"
+	WarningPartition            WarningCode = "partition"
+	WarningConfigInvalid        WarningCode = "config_invalid"
 )
 
 // IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.

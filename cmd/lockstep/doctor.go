@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,8 +45,8 @@ the threshold, and a root access key that is not in daily use. Unmet items count
 With --data-dir, the command checks a stopped node's data directory instead of a running cluster. With --config, it
 also checks that node's certificates and audit files, including rotated audit files. All checks are read-only.
 
-The exit status is 1 if the command finds a problem. Reminders, such as changes to review after a failover, never
-change the exit status.`,
+The exit status is 1 if the command finds a problem, or if its credentials are rejected. Reminders, such as changes to
+review after a failover, never change the exit status.`,
 		Example: `  lockstep doctor
   lockstep doctor --caller orders
   lockstep doctor --production
@@ -110,7 +111,7 @@ func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (
 		if err != nil {
 			return nil, err
 		}
-		return d, errors.Join(checkDataDir(r, cfg.DataDir), checkConfiguredFiles(r, cfg))
+		return d, errors.Join(checkDataDir(r, cfg.DataDir), checkConfiguredFiles(r, cfg, configFile))
 	case dir != "":
 		r.Skip("configuration, certificates and audit files", "use --config instead of --data-dir")
 		r.JudgeConfig(offline.CheckOwners(dir, ""))
@@ -142,9 +143,11 @@ func checkDataDir(r *status.Report, dir string) error {
 }
 
 // checkConfiguredFiles checks the certificates and the audit trail that a stopped node's configuration refers to.
-func checkConfiguredFiles(r *status.Report, cfg config.Node) error {
+func checkConfiguredFiles(r *status.Report, cfg config.Node, file string) error {
+	denied, _, unreadable := server.CheckAccess(cfg, file)
 	warnings, err := server.Check(cfg)
-	if err != nil {
+	warnings = append(warnings, denied...)
+	if err = cmp.Or(unreadable, err); err != nil {
 		warnings = append(warnings, err.Error())
 	}
 	r.JudgeConfig(warnings)

@@ -67,7 +67,7 @@ func TestDoctorOnlyRemindsOfAnIgnoredAWSProfile(t *testing.T) {
 	d := &statuscmd.Diagnosis{Report: new(status.Report)}
 	cfg := checkedConfig(t, "prod/a")
 	cfg.Audit.File = ""
-	mustSucceed(t, checkConfiguredFiles(d.Report, cfg))
+	mustSucceed(t, checkConfiguredFiles(d.Report, cfg, ""))
 	d.Conclude(false)
 	if strings.Contains(fmt.Sprint(d.Findings), "AWS_REGION") ||
 		!strings.Contains(fmt.Sprint(d.Reminders), "AWS_REGION") {

@@ -38,8 +38,9 @@ second signal skips the wait.
 Flags override LOCKSTEP_* environment variables, which override the YAML file. For a list of settings, see
 docs/reference/configuration.md. An unknown setting in the file is an error.
 
---check validates the configuration and certificates without starting the node. For a development node, it also lists
-the differences from a production node. You can safely use --check while the node is running.
+--check validates the configuration and certificates without starting the node. On Linux, it checks that the owner of
+the data directory can read them. For a development node, it also lists the differences from a production node.
+You can safely use --check while the node is running.
 
 On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		Example: `  lockstep server --config /etc/lockstep/config.yaml
@@ -62,12 +63,13 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		}
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cfg, err := config.Load(path, os.LookupEnv, changedFlags(flags, all))
+		load := func() (config.Node, error) { return config.Load(path, os.LookupEnv, changedFlags(flags, all)) }
+		cfg, err := load()
 		if err != nil {
 			return err
 		}
 		if check {
-			return checkConfig(cmd.OutOrStdout(), cfg)
+			return checkConfig(cmd.OutOrStdout(), cfg, path)
 		}
 		ctx, cancel := context.WithCancel(cmd.Context())
 		defer cancel()
@@ -89,7 +91,12 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		defer runtime.KeepAlive(ballast)
 		go paceGarbage(ctx, uint64(len(ballast)))
 		for {
-			if err := runNode(ctx, cfg, hangups, stops, cancel); !errors.Is(err, server.ErrRestart) {
+			s, err := server.New(cfg, server.TestHooks{Version: version})
+			if err != nil {
+				return err
+			}
+			s.WatchConfig(path, load)
+			if err := runNode(ctx, s, hangups, stops, cancel); !errors.Is(err, server.ErrRestart) {
 				return err
 			}
 			if ctx.Err() != nil {
@@ -101,11 +108,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 }
 
 // runNode runs a node until it stops, and passes it the signals meanwhile. The function stop ends ctx.
-func runNode(ctx context.Context, cfg config.Node, hangups, stops chan os.Signal, stop func()) error {
-	s, err := server.New(cfg, server.TestHooks{Version: version})
-	if err != nil {
-		return err
-	}
+func runNode(ctx context.Context, s *server.Server, hangups, stops chan os.Signal, stop func()) error {
 	running, end := context.WithCancel(context.Background())
 	defer end()
 	serving, endServing := context.WithCancel(ctx)
@@ -151,13 +154,18 @@ func changedFlags(flags *pflag.FlagSet, all []settings.Setting) map[string]strin
 	return given
 }
 
-func checkConfig(out io.Writer, cfg config.Node) error {
+func checkConfig(out io.Writer, cfg config.Node, path string) error {
+	denied, accessChecked, err := server.CheckAccess(cfg, path)
+	if err != nil {
+		return err
+	}
 	warnings, err := server.Check(cfg)
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(out, "%s: the configuration is valid\n", cfg.Name)
-	for _, text := range warnings {
+	for _, text := range append(warnings, denied...) {
 		fmt.Fprintf(out, "warning: %s\n", text)
 	}
 	if cfg.Dev {
@@ -170,5 +178,8 @@ func checkConfig(out io.Writer, cfg config.Node) error {
 	}
 	fmt.Fprintln(out, "not checked: the stored data, ports, whether audit sinks accept records,")
 	fmt.Fprintln(out, "and whether keys exist in a region that the regions setting omits")
+	if !accessChecked {
+		fmt.Fprintln(out, "not checked: whether the node's user can read its files")
+	}
 	return nil
 }

@@ -206,6 +206,30 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 31m
         exp_samples: []
+  - name: LockstepConfigInvalid fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="config_invalid"}'
+        values: '1x60'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 31m
+        exp_samples:
+          - labels: '{alertname="LockstepConfigInvalid"}'
+            value: 1
+  - name: LockstepConfigInvalid is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="config_invalid"}'
+        values: '1x20 stale'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 31m
+        exp_samples: []
   - name: LockstepDataDirMissing fires
     interval: 15s
     input_series:

@@ -429,6 +429,14 @@ groups:
           summary: "{{ $labels.instance }} has not applied its changed TLS files"
           description: "The node still uses its previous certificate or CAs, and may not start with the new files."
           runbook: "Do not restart the node. Its log gives the reason. Correct the files, and check them with 'lockstep server --config FILE --check'."
+      - alert: LockstepConfigInvalid
+        expr: lockstep_health_warning{code="config_invalid"} == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} would not start with its configuration file"
+          description: "The file has changed since the node started. The node keeps running with its previous settings."
+          runbook: "Do not restart the node. Correct the file, and check it with 'lockstep server --config FILE --check'."
       - alert: LockstepCertificateExpiring
         expr: lockstep_certificate_not_after_timestamp_seconds - time() < 30 * 86400
         for: 1h

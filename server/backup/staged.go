@@ -29,7 +29,8 @@ type stagedBackup struct {
 	notes      []string         // see ceremony.RestoreSnapshotAnswer.Notes
 	approvers  []byte           // the body of the approvers' record; nil if approvals are off
 
-	merged []membership.Former // the former states that are merged into the backup
+	foreign catalog.ForeignARNs
+	merged  []membership.Former // the former states that are merged into the backup
 
 	keepTokens      bool   // whether the restore keeps the backup's uncounted stored tokens
 	tokensSince     uint64 // see catalog.OldestTokenEpoch
@@ -111,7 +112,7 @@ func (k *Keeper) open(ctx context.Context, s *stagedBackup, state *fsm.FSM, mani
 		s.close()
 		return nil, err
 	}
-	s.unreadable = s.catalog.View().Unreadable()
+	s.unreadable, s.foreign = s.catalog.View().Unreadable(), s.catalog.View().ForeignARNs()
 	if r, on := state.View().Get(fsm.KindApprovers, fsm.ApproversID); on {
 		s.approvers = r.Body
 	}
@@ -173,7 +174,8 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 	barrier, locked := k.openBarrier(config, q, false)
 	if locked == nil {
 		defer barrier.Wipe()
-		s.unreadable, err = catalog.CountUnreadable(barrier, records, k.Logger)
+		s.foreign.Own = k.Partition
+		s.unreadable, err = catalog.CountUnreadable(barrier, records, k.Logger, s.foreign.Search)
 	} else { // The shares may be right and the backup damaged, so read it before blaming them.
 		records(func(fsm.Ref, fsm.Record) bool { return true })
 	}

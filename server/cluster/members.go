@@ -44,6 +44,17 @@ func (n *Node) PeerAddrs() map[string][]string {
 	return all
 }
 
+// VoterNames returns the names of the voters that this node knows.
+func (n *Node) VoterNames() (names []string) {
+	for _, s := range n.raft.Voters() {
+		names = append(names, string(s.Address))
+	}
+	return names
+}
+
+// HasLeader reports whether this node knows a leader.
+func (n *Node) HasLeader() bool { return n.raft.LeaderName() != "" }
+
 // Census counts the members and the voters that this node knows, and reports whether it is a healthy voter itself.
 func (n *Node) Census() (members, voters int, votes bool) {
 	for _, s := range n.raft.Servers() {

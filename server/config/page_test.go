@@ -21,7 +21,13 @@ func TestGeneratedPage(t *testing.T) {
 	var rows [][]string
 	for _, s := range Settings() {
 		value := formatDefault(reflect.ValueOf(defaults).FieldByIndex(s.Path))
-		rows = append(rows, []string{manual.Code(yamlName(s.Path)), manual.Code(s.Env), s.Help, manual.Code(value)})
+		name := yamlName(s.Path)
+		l, listed := likenessOf(name)
+		if !listed || (s.Secret && l != own) {
+			t.Errorf("say in alike.go whether %s should be the same on all nodes; a secret is never compared", name)
+		}
+		mark := map[bool]string{true: "†"}[l != own]
+		rows = append(rows, []string{manual.Code(name) + mark, manual.Code(s.Env), s.Help, manual.Code(value)})
 	}
 	manual.Check(t, page, "node settings", manual.Table([]string{"setting", "variable", "meaning", "default"}, rows))
 
@@ -30,15 +36,6 @@ func TestGeneratedPage(t *testing.T) {
 		rows = append(rows, []string{manual.Code(name), manual.Code(kms.Settings[name].Default)})
 	}
 	manual.Check(t, page, "cluster settings", manual.Table([]string{"setting", "default"}, rows))
-}
-
-// yamlName returns the dotted name of the field of Node at an index path, such as api_tls.cert_file.
-func yamlName(path []int) string {
-	var names []string
-	for i := range path {
-		names = append(names, reflect.TypeFor[Node]().FieldByIndex(path[:i+1]).Tag.Get("yaml"))
-	}
-	return strings.Join(names, ".")
 }
 
 // formatDefault returns a value as a user would write it in a flag.

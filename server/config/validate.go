@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -48,23 +49,7 @@ func (c *Node) Validate() error {
 	c.validateVault(bad)
 	c.validateKMIP(bad)
 	c.validatePeers(bad)
-	if !partitionPattern().MatchString(c.Partition) {
-		bad("partition: %q is not an ARN partition such as aws", c.Partition)
-	}
-	if !accountIDPattern().MatchString(c.OperatorAccountID) {
-		bad("operator_account_id: must have 12 digits")
-	}
-	if len(c.Regions) == 0 {
-		bad("regions: specify at least one region")
-	}
-	for i, r := range c.Regions {
-		if !regionPattern.MatchString(r) {
-			bad("regions: %q is not a region such as us-east-1", r)
-		}
-		if slices.Contains(c.Regions[:i], r) {
-			bad("regions: %q is listed twice", r)
-		}
-	}
+	c.validateARNs(bad)
 	if c.InitToken != "" && len(c.InitToken) < 16 {
 		bad("init_token: must have at least 16 characters")
 	}
@@ -409,3 +394,34 @@ func (c *Node) validateAutoUnseal(bad func(string, ...any)) {
 
 // IsName reports whether s can name a node or a site.
 func IsName(s string) bool { return nodeNamePattern().MatchString(s) }
+
+// CheckARNs checks the settings that are part of ARNs. An empty value stands for the default.
+func CheckARNs(partition, account string, regions []string) (err error) {
+	c := Default()
+	c.Partition, c.OperatorAccountID = cmp.Or(partition, c.Partition), cmp.Or(account, c.OperatorAccountID)
+	if len(regions) > 0 {
+		c.Regions = regions
+	}
+	c.validateARNs(func(format string, args ...any) { err = errors.Join(err, fmt.Errorf(format, args...)) })
+	return err
+}
+
+func (c *Node) validateARNs(bad func(string, ...any)) {
+	if !partitionPattern().MatchString(c.Partition) {
+		bad("partition: %q is not an ARN partition such as aws", c.Partition)
+	}
+	if !accountIDPattern().MatchString(c.OperatorAccountID) {
+		bad("operator_account_id: must have 12 digits")
+	}
+	if len(c.Regions) == 0 {
+		bad("regions: specify at least one region")
+	}
+	for i, r := range c.Regions {
+		if !regionPattern.MatchString(r) {
+			bad("regions: %q is not a region such as us-east-1", r)
+		}
+		if slices.Contains(c.Regions[:i], r) {
+			bad("regions: %q is listed twice", r)
+		}
+	}
+}

@@ -253,7 +253,7 @@ func (l *lab) countUnreadable() int {
 				return yield(fsm.Ref{Kind: kind, ID: id}, r)
 			})
 		}
-	}, slog.New(slog.DiscardHandler))
+	}, slog.New(slog.DiscardHandler), func(any) {})
 	if err != nil {
 		l.t.Fatalf("%v", err)
 	}

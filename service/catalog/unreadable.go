@@ -15,8 +15,10 @@ import (
 // CountUnreadable decrypts and decodes the records that Unseal would, and returns what View.Unreadable would then
 // report. It builds no catalog and keeps no record, so that a backup can be checked in little memory.
 //
-// The records must come in order of kind. The caller still owns b. The only error is CodeSealed.
-func CountUnreadable(b *seal.Barrier, records iter.Seq2[fsm.Ref, fsm.Record], log *slog.Logger) (int, error) {
+// The records must come in order of kind. The caller still owns b. The function visit gets each
+// decrypted body. The only error is CodeSealed.
+func CountUnreadable(b *seal.Barrier, records iter.Seq2[fsm.Ref, fsm.Record], log *slog.Logger,
+	visit func(body any)) (int, error) {
 	indexed := func(yield func(loadedRecord) bool) {
 		for ref, r := range records {
 			if r.Deleted || !KindOf(ref.Kind).isIndexed() {
@@ -45,6 +47,7 @@ func CountUnreadable(b *seal.Barrier, records iter.Seq2[fsm.Ref, fsm.Record], lo
 	unreadable := 0
 	lackedPolicies := map[fsm.ID]struct{}{} // A key counts as unreadable until its policy has been read.
 	err := openEach(indexed, open, func(f *loadedRecord) {
+		visit(f.body)
 		switch {
 		case f.err != nil:
 			logUnreadable(log, f.ref, f.err)

@@ -93,6 +93,9 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		return nil, err
 	}
 	blocked = d.runChecks(ctx, blocked)
+	if d.rejection != nil && a.HasIdentity() {
+		r.Warn(status.CredentialsRejected, cli.LostCredentialAdvice)
+	}
 	judgeChecklist(r, d.members)
 	if d.rootKeyUse != "" {
 		r.Warn(status.RootKey, d.rootKeyUse)

@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -35,6 +36,7 @@ var checks = []struct {
 	{name: "usage of each limit", run: judgeLimits, optional: true},
 	{name: "client connections", run: judgeConnections, optional: true},
 	{name: "throttled requests", run: judgeThrottling, optional: true},
+	{name: "settings and partitions", run: judgeSettings, optional: true},
 	{name: "failing callers", run: judgeCallers, optional: true},
 	{name: "pending approvals", run: judgeApprovals, optional: true},
 	{name: "mounts that destroy without approval", run: judgeRetention, optional: true},
@@ -48,6 +50,7 @@ type doctor struct {
 	client  *client.Client
 	members []kms.Member
 
+	rejection  error  // of the credentials
 	rootKeyUse string // the last item of the checklist
 
 	status    *kms.ClusterStatusAnswer
@@ -127,6 +130,7 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 			blocked = err
 		}
 		if kms.CodeOf(err) == kms.CodeUnauthenticated { // More failures would only trigger the node's back-off.
+			d.rejection = cmp.Or(d.rejection, err)
 			blocked = errors.New("no valid credentials. " + cli.LostCredentialAdvice)
 		}
 		if err != nil {
@@ -157,6 +161,14 @@ func judgeThrottling(ctx context.Context, d *doctor) error {
 	s, err := d.clusterStatus(ctx)
 	if err == nil {
 		d.Report.CollectThrottling(s)
+	}
+	return err
+}
+
+func judgeSettings(ctx context.Context, d *doctor) error {
+	s, err := d.clusterStatus(ctx)
+	if err == nil {
+		d.Report.CollectSettings(s)
 	}
 	return err
 }

@@ -85,6 +85,9 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		if status.LacksDataDir(h) {
 			add("%s has lost its data directory, so take a backup and run 'lockstep doctor'", h.Name)
 		}
+		if h.WouldNotStart {
+			add("%s would not start again, so run 'lockstep server --config FILE --check' on it", h.Name)
+		}
 		if status.HasWarning(h, wire.WarningWritesStalled) {
 			add("%s is the leader, but commits no changes, so run 'lockstep doctor'", h.Name)
 		}

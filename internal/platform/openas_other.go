@@ -1,0 +1,8 @@
+//go:build !linux
+
+package platform
+
+import "errors"
+
+// OpenAs needs Linux, where a single thread can act as another user.
+func OpenAs(int, []int, string) error { return errors.ErrUnsupported }
