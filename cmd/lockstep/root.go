@@ -30,6 +30,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/nonblock"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // runError marks an error from a command that started running. Any earlier failure is a usage error.
@@ -92,7 +93,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(logincmd.Commands(c.App)...)
 	root.AddCommand(keycmd.Commands(c.App)...)
 	root.AddCommand(cryptocmd.Commands(c.App)...)
-	root.AddCommand(setupcmd.Command(c.App, cluster.MaxMembers))
+	root.AddCommand(setupcmd.Command(c.App, cluster.MaxMembers, config.CheckARNs))
 	root.AddCommand(filecmd.Command(c.App), secretcmd.Command(c.App), mountcmd.Command(c.App), kmipcmd.Command(c.App))
 	root.AddCommand(iamcmd.Commands(c.App)...)
 	root.AddCommand(statuscmd.Commands(c.App)...)

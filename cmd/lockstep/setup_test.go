@@ -242,7 +242,7 @@ func TestSetupPrintsTheStepsOfThePage(t *testing.T) {
 			t.Errorf("the page lacks %q", step[1])
 		}
 	}
-	if len(steps) < 13 {
+	if len(steps) < 9 {
 		t.Error(said)
 	}
 }

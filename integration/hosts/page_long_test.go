@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -65,7 +64,7 @@ func (o *operator) await(command, text string, times int) {
 
 func setupSteps(t *testing.T) []string { return blocks(t, installPage, "Set up the cluster", 5) }
 
-// initialize follows the page from init to the first backup.
+// initialize follows the page from init to the root access key.
 func (o *operator) initialize(steps []string) {
 	o.t.Helper()
 	printed := o.follow(steps[2], "")
@@ -76,16 +75,15 @@ func (o *operator) initialize(steps []string) {
 	}
 
 	o.unseal(steps[3])
-	export, save, _ := strings.Cut(steps[4], "\n")
+	export, _, _ := strings.Cut(steps[4], "\n")
 	o.exports = strings.Replace(strings.Replace(export, "...", key[1], 1), "...", key[2], 1) + "\n"
-	o.follow(save, "")
 }
 
 func TestThreeHostsByThePage(t *testing.T) {
 	steps := setupSteps(t)
 	commands := strings.Split(strings.TrimSpace(strings.ReplaceAll(strings.Join(steps, ""), "\\\n", "")), "\n")
-	if n := len(slices.Compact(slices.Sorted(slices.Values(commands)))); n > 9 {
-		t.Fatalf("the page has %d different commands", n)
+	if n := len(commands) + 2; n > 10 { // Three holders unseal.
+		t.Fatalf("the page takes %d commands", n)
 	}
 	deb, shared := os.Getenv("LOCKSTEP_TEST_DEB"), t.TempDir()
 	if deb == "" {
@@ -94,27 +92,49 @@ func TestThreeHostsByThePage(t *testing.T) {
 	content, err := os.ReadFile(deb)
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(shared, "lockstep_test.deb"), content, 0o644))
+	rpms, _ := filepath.Glob(filepath.Join(filepath.Dir(deb), "*.rpm"))
+	content, err = os.ReadFile(rpms[0])
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(shared, "lockstep_test.rpm"), content, 0o644))
 	check(t, os.Chmod(shared, 0o755))
 	check(t, os.Mkdir(filepath.Join(shared, "backups"), 0o755))
-	machines := bootAll(t, shared, "desk", "kms1", "kms2", "kms3", "kms4")
+	machines := bootAll(t, shared, "desk", "kms1", "kms2", "kms3", "kms4", "kms5")
 	const mount = "mount --bind /srv /mnt/backups" // Each host has its own storage.
 	for _, m := range machines {
 		m.run("root", "", "mount -t tmpfs -o mode=755 none /srv; "+mount)
 	}
 	o := &operator{machine: machines["desk"]}
 	o.follow("cp /mnt/*.deb .", "")
-	install := func(name string) { o.follow(strings.ReplaceAll(steps[1], "kms1", name), "") }
 
 	began := time.Now()
 	o.follow(steps[0], "")
-	for _, name := range []string{"kms1", "kms2", "kms3"} {
-		install(name)
+	machines["kms2"].run("root", "", "echo "+user+":sesame | chpasswd; sed -i s/NOPASSWD:// /etc/sudoers.d/test")
+	if out, err := o.try(user, "", steps[1]); err == nil || !strings.Contains(out, "Failed: kms2.") {
+		t.Fatalf("without a terminal for the password: %v: %s", err, out)
 	}
+	o.follow(`touch screen
+		{ until grep -q 'password for' screen; do sleep 0.2; done; echo sesame
+		  until grep -q '^Done\|^Failed' screen; do sleep 0.2; done; } | script -qefc '`+steps[1]+`' screen`, "")
+	machines["kms2"].run("root", "", "sed -i 's/) /) NOPASSWD:/' /etc/sudoers.d/test")
 	o.initialize(steps)
 	t.Logf("The page's commands took %s.", time.Since(began).Round(100*time.Millisecond))
 
+	for _, name := range []string{"kms1", "kms2", "kms3"} {
+		const leftovers = `grep -rls -D skip 'PRIVATE KEY' /home /root /tmp /var/tmp /dev/shm || true
+			find /tmp /run -maxdepth 1 -name 'lockstep*'`
+		if left := machines[name].run("root", "", leftovers); left != "" {
+			t.Errorf("%s has %s", name, left)
+		}
+	}
+
+	const state = "find /etc/lockstep /etc/systemd/system/lockstep* /usr/bin/lockstep -printf '%p %i %C@\n'"
+	edited := machines["kms1"].run("root", "", "sed -i /^init_token/d /etc/lockstep/config.yaml; "+state)
+	if out := o.follow(steps[1], ""); !strings.Contains(out, "config.yaml differs in: init_token\n") ||
+		machines["kms1"].run("root", "", state) != edited {
+		t.Errorf("a repetition has changed files, or does not list the difference: %s", out)
+	}
+
 	o.await("lockstep operator status --profile prod/operator", " unsealed ", 3)
-	o.await("lockstep operator snapshot verify first.backup", "VERIFIED", 1)
 	eventually(t, "the leader makes a scheduled backup", func() error {
 		_, err := o.try(user, "", `for n in 1 2 3; do
 			ssh kms$n.example.com sudo lockstep operator snapshot verify /mnt/backups/lockstep && break; done`)
@@ -126,7 +146,13 @@ func TestThreeHostsByThePage(t *testing.T) {
 		t.Errorf("other users can read, or the node can change: %s", open)
 	}
 	// The doctor also judges the free space of the machine that runs the test, so its exit status is not checked.
-	said := o.follow(strings.TrimSpace(blocks(t, installPage, "Next steps", 1)[0])+" || true", "")
+	_, doctor, _ := strings.Cut(strings.TrimSpace(steps[4]), "\n")
+	said := o.follow(doctor+" || true", "")
+	status := o.follow(strings.TrimSpace(blocks(t, installPage, "Next steps", 1)[0])+" || true", "")
+	if !regexp.MustCompile(`(?im)^backup .* ago`).MatchString(status) {
+		t.Errorf("status shows no backup: %s", status)
+	}
+	o.exports += "export LOCKSTEP_PROFILE=prod\n"
 	said = regexp.MustCompile(`not checked: .*: disk growth`).ReplaceAllString(said, "") // The nodes are too new.
 	if regexp.MustCompile("no backups|backup failed|not checked").MatchString(said) {
 		t.Errorf("the doctor says: %s", said)
@@ -144,9 +170,10 @@ func TestThreeHostsByThePage(t *testing.T) {
 ssh kms4.example.com
 sudo install lockstep /usr/local/bin
 sed s,/usr/bin/,/usr/local/bin/, lockstep.service | sudo tee /etc/systemd/system/lockstep.service > /dev/null`, "")
-	o.follow(strings.Replace(strings.ReplaceAll(steps[1], "kms1", "kms4"), "sudo apt install ./lockstep_*.deb\n",
-		blocks(t, installPage, "Without the package", 1)[0], 1), "")
-	o.unseal(adding[1])
+	o.follow("ssh kms4.example.com\n"+blocks(t, installPage, "Without the package", 1)[0], "")
+	deploy, unseal, _ := strings.Cut(adding[1], "\n")
+	o.follow(strings.Replace(deploy, "lockstep_*.deb", "", 1), "")
+	o.unseal(unseal)
 	decrypts("kms4")
 	o.await("lockstep operator members -o json", `"voter": true`, 4)
 
@@ -157,7 +184,7 @@ sed s,/usr/bin/,/usr/local/bin/, lockstep.service | sudo tee /etc/systemd/system
 	decrypts("kms")
 
 	// A restart would seal the node, so it serves afterwards only if the package has left it running.
-	o.follow("ssh kms2.example.com\nsudo dpkg -i lockstep_*.deb", "")
+	o.follow("ssh kms2.example.com\nsudo dpkg -i /mnt/lockstep_*.deb", "")
 	decrypts("kms2")
 	// The node starts without its backup storage, and can write to it once it is mounted.
 	o.follow("ssh kms2.example.com\nsudo umount /mnt/backups; sudo systemctl restart lockstep", "")
@@ -168,6 +195,11 @@ sed s,/usr/bin/,/usr/local/bin/, lockstep.service | sudo tee /etc/systemd/system
 	decrypts("kms2")
 	o.follow("ssh kms3.example.com\nsudo dpkg --purge lockstep", "")
 	machines["kms3"].run("root", "", "ls /var/lib/lockstep/data/* /etc/lockstep/*-key.pem")
+
+	// Debian's rpm knows none of the packages that dpkg has installed.
+	machines["kms5"].run("root", "#!/bin/sh\nexec /usr/bin/rpm \"$@\" --nodeps\n",
+		"cat > /usr/local/bin/rpm; chmod +x /usr/local/bin/rpm")
+	o.follow("lockstep setup --out prod kms5=kms5.example.com; sh prod/deploy.sh /mnt/*.rpm kms5", "")
 
 	o.follow(blocks(t, installPage, "Three nodes on one machine", 1)[0], "")
 	o.exports = ""

@@ -92,7 +92,7 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 	c.run(user, dropInOfRelease6, "cat > prod/kms3/backup.conf")
 	c.run(user, string(scriptOfRelease6), "cat > prod/kms3/install.sh")
 
-	// The share is not mounted on kms1 during install.sh.
+	// The share is not mounted on kms1 during the installation.
 	for _, name := range []string{"kms1", "kms2", "kms3"} {
 		n := &packagedNode{machine: machines[name]}
 		c.nodes = append(c.nodes, n)
@@ -100,7 +100,7 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 		if name != "kms1" {
 			n.sh(mountShare)
 		}
-		c.wantText(c.follow(strings.ReplaceAll(c.steps[1], "kms1", name), ""), "own disk", name == "kms1")
+		c.wantText(c.follow(strings.TrimSpace(c.steps[1])+" "+name, ""), "own disk", name == "kms1")
 	}
 	kms1, kms3 := c.nodes[0], c.nodes[2]
 	c.initialize(c.steps)
@@ -110,8 +110,7 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 	c.await("lockstep doctor || true", "own disk", 0)
 
 	kms1.sh("mv " + sharePath + "/lockstep " + sharePath + "/local; " + mountShare)
-	const reinstall = "ssh kms1.example.com\nsudo sh kms1/install.sh"
-	c.wantText(c.follow(reinstall, ""), "Warning", false)
+	kms1.sh("install -d -o lockstep -m 700 " + sharePath + "/lockstep") // The warning says so.
 	c.await("lockstep doctor --production || true", "own disk", 0)
 
 	// The share fails, and all nodes restart. Only the drop-in of release 6 keeps a node from starting.
@@ -140,6 +139,7 @@ sudo systemctl daemon-reload; sudo systemctl restart lockstep`, "")
 	for _, n := range c.nodes[1:] {
 		n.sh("systemctl start lockstep")
 	}
+	const reinstall = "scp -r prod/kms1 kms1.example.com:\nssh kms1.example.com\nsudo sh kms1/install.sh"
 	c.wantText(c.follow(reinstall, ""), "backups will fail until", true)
 	c.resumes()
 }

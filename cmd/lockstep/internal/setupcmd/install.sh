@@ -24,11 +24,16 @@ if ! runuser -u lockstep -- test -w "$1"; then
   echo "Warning: backups will fail unless the user lockstep can write to $1."
 elif stat -L -c %d "$2" / | grep -qx "$(stat -L -c %d "$1")"; then
   echo "Warning: $1 is on this node's own disk. Rename it, or it will receive the backups whenever the share is" \
-    "missing. Then mount the backup share, and run this script again."
+    "missing. Then mount the backup share, and run: install -d -o lockstep -m 700 '$1'"
 fi
 END
     ;;
-  *) install -b -g lockstep -m 640 "./$file" /etc/lockstep/ ;;
+  *)
+    if [ -e "/etc/lockstep/$file" ] && ! cmp -s "./$file" "/etc/lockstep/$file"; then
+      echo "Warning: /etc/lockstep/$file was different, and is kept as $file~." >&2
+    fi
+    install -b -g lockstep -m 640 "./$file" /etc/lockstep/
+    ;;
   esac
 done
 systemctl enable --now lockstep

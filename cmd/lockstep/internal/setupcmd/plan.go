@@ -48,6 +48,7 @@ type plan struct {
 
 	upkeep        upkeep // for the folders that this run writes
 	newUpkeepFile string // "" if the operator's folder has those values already
+	hasNewUpkeep  bool   // whether the settings for backups or audit retention have changed
 }
 
 func (p *plan) path(names ...string) string { return filepath.Join(p.dir, filepath.Join(names...)) }

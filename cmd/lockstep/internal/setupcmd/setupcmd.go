@@ -27,15 +27,17 @@ type folder struct {
 }
 
 // Command returns 'lockstep setup'. A cluster has at most maxNodes nodes.
-func Command(app *cli.App, maxNodes int) *cobra.Command {
+func Command(app *cli.App, maxNodes int, checkARNs func(partition, account string, regions []string) error,
+) *cobra.Command {
+	var given arnParts
 	var dir, backupTo, retainSize string
 	var hosts []string
 	cmd := &cobra.Command{
 		Use: "setup --out DIR NAME=HOST...", Short: "Write the certificates and configuration of a new cluster",
 		Args: cli.AtLeast("NAME=HOST"),
-		Long: `Writes each node's config.yaml and certificates to the folder DIR/NAME. Copy that folder to
-/etc/lockstep on the node. The folder DIR/operator contains the CA and a profile for the command line. Do not copy
-DIR/operator to the nodes. The command prints the next steps, and does not contact any machine.
+		Long: `Writes each node's config.yaml and certificates to the folder DIR/NAME. The script
+DIR/deploy.sh installs the nodes over SSH. The folder DIR/operator contains the CA and a profile for the command line.
+Do not copy DIR/operator to the nodes. The command prints the next steps, and does not contact any machine.
 
 HOST is the DNS name or IP address under which clients and the other nodes reach
 the node. By default, the node listens on port 8200 for API clients, 8300 for
@@ -53,6 +55,9 @@ For production, specify --backup-to and --audit-retain-size. Nodes that you add
 later get the same values. For a backup directory, each node's folder also gets
 the systemd drop-in backup.conf. Beyond the audit size, a node deletes its oldest
 audit files. By default, it takes no backups and deletes no audit files.
+
+--partition, --regions and --account-id become part of every ARN. A node that you add later gets the values in the
+other nodes' folders, or else those of the earlier runs.
 
 No file is ever overwritten. Run the command again to finish an interrupted run, or with a new NAME to add a node.`,
 		Example: `  lockstep setup --out prod kms1=10.0.0.1 kms2=10.0.0.2 kms3=10.0.0.3 \
@@ -72,11 +77,14 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 		if err != nil {
 			return cli.AsUsageError(err)
 		}
+		if err := checkARNs(given.Partition, given.Account, given.Regions); err != nil {
+			return cli.AsUsageError(err)
+		}
 		p, err := newPlan(dir, nodes, hosts, maxNodes)
 		if err != nil {
 			return err
 		}
-		if err := p.planUpkeep(backupTo, retainSize); err != nil {
+		if err := p.planUpkeep(backupTo, retainSize, given); err != nil {
 			return err
 		}
 		r, err := p.write()
@@ -86,6 +94,7 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 		p.warnOfMissingHosts(app.Err)
 		p.warnOfVaultPorts(app.Err)
 		p.warnOfKMIPPorts(app.Err)
+		defer p.warnOfARNs(app)
 		defer p.warnOfUpkeep(app) // after the steps, which fill a screen
 		if app.WantsJSON() {
 			return cli.PrintJSON(app.Out, r)
@@ -97,6 +106,10 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 	f.StringArrayVar(&hosts, "host", nil, "additional API host name, such as a load balancer's; repeatable")
 	f.StringVar(&backupTo, "backup-to", "", "directory on the nodes, or s3://BUCKET/PREFIX, for daily backups")
 	f.StringVar(&retainSize, "audit-retain-size", "", "total size of audit files to keep per node, such as 20GiB")
+	f.StringVar(&given.Partition, "partition", "", "partition in ARNs (default aws)")
+	f.StringSliceVar((*[]string)(&given.Regions), "regions", nil,
+		"regions to serve, the default one first (default us-east-1)")
+	f.StringVar(&given.Account, "account-id", "", "12-digit ID of the operator account (default 000000000000)")
 	return app.OutputFlag(cmd)
 }
 

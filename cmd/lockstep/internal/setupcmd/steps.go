@@ -53,13 +53,16 @@ func (p *plan) printSteps(app *cli.App, r *result) error {
 		fmt.Fprintf(&b, `
 On this machine, create the key shares and first access key (shown only once).
 You see all shares, unless you add a --recipient for each holder. Unseal three
-times, each time with a different share, and take the first backup:
+times, each time with a different share. Then check the cluster:
   lockstep operator init --shares 5 --threshold 3 %[1]s
   lockstep operator unseal --cluster %[1]s
   export LOCKSTEP_ACCESS_KEY_ID=... LOCKSTEP_SECRET_ACCESS_KEY=...
-  lockstep operator snapshot save first.backup %[1]s
-Unset those two variables before you work with another cluster.
+  lockstep doctor %[1]s
 `, flag)
+		if p.upkeep.Backup.To == "" {
+			fmt.Fprintf(&b, "  lockstep operator snapshot save first.backup %s\n", flag)
+		}
+		b.WriteString("Unset those two variables before you work with another cluster.\n")
 	}
 	p.printPeers(&b)
 	p.printSites(&b, flag)
@@ -140,20 +143,14 @@ func (p *plan) printStart(w io.Writer, nodes []node) {
 		}
 	}
 	if len(alone) > 0 {
-		fmt.Fprintln(w, p.backupNote(alone[0])+"\nCopy the package and the node's folder to each node:")
+		command := "sh " + text.ShellWord(p.path(deployFile)) + " lockstep_*.deb"
 		for _, n := range alone {
-			host := n.host
-			if strings.Contains(host, ":") {
-				host = "[" + host + "]"
+			if len(alone) < len(p.all) {
+				command += " " + n.name
 			}
-			fmt.Fprintf(w, "  scp -r lockstep_*.deb %s %s\n", text.ShellWord(p.path(n.name)), text.ShellWord(host+":"))
 		}
-		fmt.Fprintf(w, `
-Start each node, as shown for %s:
-  ssh %s
-  sudo apt install ./lockstep_*.deb
-  sudo sh %[1]s/install.sh
-`, alone[0].name, alone[0].host)
+		fmt.Fprintf(w, "%s\nInstall the package (deb or rpm) and start the nodes, with ssh and sudo:\n  %s\n",
+			p.backupNote(alone[0]), command)
 	}
 	if len(shared) > 0 {
 		fmt.Fprintln(w, p.backupNote(shared[0])+"\nStart each node on its machine, in a terminal of its own:")

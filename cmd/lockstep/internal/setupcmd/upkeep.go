@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 )
 
-// upkeep holds the settings for backups and audit retention, in the form of config.yaml.
+// upkeep holds the settings that flags give to every node, in the form of config.yaml.
 type upkeep struct {
 	Backup struct {
 		To string `yaml:"to"`
@@ -26,6 +26,8 @@ type upkeep struct {
 		RetainSize int64  `yaml:"retain_size"`
 		Retain     string `yaml:"retain,omitempty"` // only ever set by hand
 	} `yaml:"audit"`
+
+	arnParts `yaml:",inline"`
 }
 
 const minRetainSize = 256 << 20 // the default of audit.max_size
@@ -56,7 +58,7 @@ func readUpkeep(file string) (u upkeep, _ error) {
 
 // planUpkeep combines --backup-to and --audit-retain-size with the values of earlier runs. It refuses a flag if an
 // existing folder would silently go without it.
-func (p *plan) planUpkeep(to, size string) (err error) {
+func (p *plan) planUpkeep(to, size string, arns arnParts) (err error) {
 	n := 1
 	for ; exists(p.path(operatorFolder, fmt.Sprintf(upkeepFile, n))); n++ {
 		if p.upkeep, err = readUpkeep(p.path(operatorFolder, fmt.Sprintf(upkeepFile, n))); err != nil {
@@ -72,7 +74,11 @@ func (p *plan) planUpkeep(to, size string) (err error) {
 			return cli.UsageErrorf("--audit-retain-size: %w", err)
 		}
 	}
-	if *u != before {
+	if err := p.planARNs(arns); err != nil {
+		return err
+	}
+	p.hasNewUpkeep = u.Backup != before.Backup || u.Audit != before.Audit
+	if p.hasNewUpkeep || u.arnParts.String() != before.arnParts.String() {
 		p.newUpkeepFile = fmt.Sprintf(upkeepFile, n)
 	}
 	for _, n := range p.asked {
@@ -164,7 +170,7 @@ func (p *plan) warnOfUpkeep(app *cli.App) {
 		app.Say("Warning: without --audit-retain-size, the audit log will fill the disk of " +
 			strings.Join(noRetention, ", ") + ". For instructions, repeat this command with that flag.")
 	}
-	if p.newUpkeepFile != "" && len(p.asked) < len(p.all) {
+	if p.hasNewUpkeep && len(p.asked) < len(p.all) {
 		app.Say("Warning: the backup and audit settings of the other nodes were not changed.")
 	}
 }

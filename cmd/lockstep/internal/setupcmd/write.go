@@ -41,6 +41,11 @@ var configTemplate string
 //go:embed install.sh
 var installScript []byte
 
+//go:embed deploy.sh
+var deployScript []byte
+
+const deployFile = "deploy.sh"
+
 // write writes the missing folders. The operator's comes first, so no node's folder is ever without its CA.
 func (p *plan) write() (*result, error) {
 	if err := platform.MakeDirs(p.dir); err != nil {
@@ -95,6 +100,9 @@ func (p *plan) write() (*result, error) {
 			}
 		}
 		r.Nodes = append(r.Nodes, f)
+	}
+	if p.usesUnit() && !exists(p.path(deployFile)) {
+		return r, outfile.Replace(p.path(deployFile), deployScript, 0o755)
 	}
 	return r, nil
 }
@@ -226,6 +234,7 @@ func (p *plan) config(n node) ([]byte, error) {
 		"InitToken":  initToken, "MetricsToken": string(p.profile.MetricsToken),
 		"Site": n.site, "IsReplica": p.isReplica(n), "VaultListen": n.vaultListen(p.all),
 		"KMIPListen": n.kmipListen(p.all), "BackupTo": p.upkeep.Backup.To, "RetainSize": p.upkeep.Audit.RetainSize,
+		"ARNs": p.upkeep.arnParts,
 	})
 	return b.Bytes(), err
 }

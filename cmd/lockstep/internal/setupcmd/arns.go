@@ -1,0 +1,80 @@
+package setupcmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+)
+
+// arnParts holds the settings that are part of ARNs, in the form of config.yaml. An empty one has its default.
+type arnParts struct {
+	Partition string     `yaml:"partition,omitempty"`
+	Account   string     `yaml:"operator_account_id,omitempty"`
+	Regions   regionList `yaml:"regions,omitempty,flow"`
+}
+
+type regionList []string
+
+// UnmarshalYAML also accepts a comma-separated text, as a node does.
+func (l *regionList) UnmarshalYAML(n *yaml.Node) error {
+	if n.Kind != yaml.ScalarNode {
+		return n.Decode((*[]string)(l))
+	}
+	*l = strings.Fields(strings.ReplaceAll(n.Value, ",", " "))
+	return nil
+}
+
+var defaultARNs = arnParts{"aws", "000000000000", []string{"us-east-1"}}
+
+// or fills the empty settings from other.
+func (a arnParts) or(other arnParts) arnParts {
+	if len(a.Regions) == 0 {
+		a.Regions = other.Regions
+	}
+	return arnParts{cmp.Or(a.Partition, other.Partition), cmp.Or(a.Account, other.Account), a.Regions}
+}
+
+// String includes the defaults, so that equal texts mean equal settings.
+func (a arnParts) String() string {
+	a = a.or(defaultARNs)
+	return fmt.Sprintf("partition %s, operator_account_id %s and regions %s", a.Partition, a.Account,
+		strings.Join(a.Regions, ","))
+}
+
+// planARNs prefers the flags, then the nodes' folders, which may have been edited, and then the earlier runs.
+func (p *plan) planARNs(given arnParts) error {
+	planned := given
+	for _, n := range slices.Backward(p.all) {
+		has, err := readUpkeep(p.path(n.name, configFile))
+		if err != nil {
+			continue // The folder of a node may be deleted once it is installed.
+		}
+		if slices.Contains(p.asked, n) && given.or(has.arnParts).String() != has.arnParts.String() {
+			return fmt.Errorf("%s has %s, and setup never overwrites files. If no node has started yet, choose "+
+				"another --out", p.path(n.name, configFile), has.arnParts)
+		}
+		planned = planned.or(has.arnParts)
+	}
+	p.upkeep.arnParts = planned.or(p.upkeep.arnParts)
+	return nil
+}
+
+// warnOfARNs names the folders that disagree with those of this run.
+func (p *plan) warnOfARNs(app *cli.App) {
+	var others []string
+	for _, n := range p.all {
+		has, err := readUpkeep(p.path(n.name, configFile))
+		if err == nil && has.arnParts.String() != p.upkeep.arnParts.String() {
+			others = append(others, n.name)
+		}
+	}
+	if others != nil {
+		app.Say(fmt.Sprintf("Warning: all nodes need the same parts of ARNs, but config.yaml does not have %s for %s.",
+			p.upkeep.arnParts, strings.Join(others, ", ")))
+	}
+}
