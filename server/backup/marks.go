@@ -135,20 +135,21 @@ func CheckMarksFile(dir string) error {
 
 // repaired removes each pause that contains the state's own log time. It comes from a damaged file of a release before
 // 9, and would mark every new backup. The backups that only it has marked count as merged, because other nodes would
-// bring a removed mark back.
-func (m marks) repaired(v *fsm.View) marks {
+// bring a removed mark back. An intact copy of the pause may be among the others.
+func (m marks) repaired(v *fsm.View, others ...span) marks {
 	setBack, _ := v.Revision(fsm.KindRestore, fsm.SetBackID)
 	now := &archive.Manifest{Epoch: v.Epoch(), LogTime: v.LogTime()}
 	isWrong := func(p span) bool { return p.SetBack == setBack && p.has(now) }
 	all := m.Pauses
 	m.Pauses = slices.DeleteFunc(slices.Clone(all), isWrong)
+	intact := slices.DeleteFunc(slices.Concat(all, others), isWrong)
 
 	var add marks
 	for _, wrong := range all {
 		if !isWrong(wrong) {
 			continue
 		}
-		if !slices.ContainsFunc(m.Pauses, func(intact span) bool { return intact.From == wrong.From }) {
+		if !slices.ContainsFunc(intact, func(p span) bool { return p.From == wrong.From }) {
 			wrong.To = now.LogTime - 1 // Its real end is unknown, so every earlier backup in it may be ahead.
 			add.Pauses = append(add.Pauses, wrong)
 			continue
@@ -156,7 +157,7 @@ func (m marks) repaired(v *fsm.View) marks {
 
 		for _, s := range m.Ahead {
 			marked := &archive.Manifest{Epoch: s.Epoch, LogTime: s.From}
-			if wrong.has(marked) && !anyHas(m.Pauses, marked) && s.Index <= v.Index() {
+			if wrong.has(marked) && !anyHas(intact, marked) && s.Index <= v.Index() {
 				add.Merged = append(add.Merged, s)
 			}
 		}
@@ -225,7 +226,7 @@ func (k *Keeper) mark(add marks) (marks, error) {
 	shared, unreadable := decodeMarks(r.Body)
 	err = errors.Join(err, unreadable)
 	all := shared.with(k.marks).repaired(v)
-	k.marks = k.marks.repaired(v)
+	k.marks = k.marks.repaired(v, shared.Pauses...)
 	if next := k.marks.encodeFile(); err == nil && !bytes.Equal(next, body) {
 		err = platform.ReplaceFile(k.MarksFile, next)
 	}
