@@ -3,7 +3,6 @@ package setupcmd
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -46,35 +45,32 @@ func (a arnParts) String() string {
 		strings.Join(a.Regions, ","))
 }
 
-// planARNs prefers the flags, then the nodes' folders, which may have been edited, and then the earlier runs.
+// planARNs prefers the newest node's folder, which may have been edited, to the earlier runs. It refuses a flag that
+// contradicts a folder.
 func (p *plan) planARNs(given arnParts) error {
-	planned := given
-	for _, n := range slices.Backward(p.all) {
-		has, err := readUpkeep(p.path(n.name, configFile))
+	for _, n := range p.all {
+		file := p.path(n.name, configFile)
+		has, err := readUpkeep(file)
 		if err != nil {
 			continue // The folder of a node may be deleted once it is installed.
 		}
-		if slices.Contains(p.asked, n) && given.or(has.arnParts).String() != has.arnParts.String() {
-			return fmt.Errorf("%s has %s, and setup never overwrites files. If no node has started yet, choose "+
-				"another --out", p.path(n.name, configFile), has.arnParts)
+		if given.or(has.arnParts).String() != has.arnParts.String() {
+			return fmt.Errorf("%s has %s, and all nodes need the same. If no node has started yet, choose another "+
+				"--out. If that file is outdated, correct it", file, has.arnParts)
 		}
-		planned = planned.or(has.arnParts)
+		p.upkeep.arnParts = has.arnParts
 	}
-	p.upkeep.arnParts = planned.or(p.upkeep.arnParts)
+	p.upkeep.arnParts = given.or(p.upkeep.arnParts)
 	return nil
 }
 
-// warnOfARNs names the folders that disagree with those of this run.
+// warnOfARNs reports folders that disagree.
 func (p *plan) warnOfARNs(app *cli.App) {
-	var others []string
 	for _, n := range p.all {
 		has, err := readUpkeep(p.path(n.name, configFile))
 		if err == nil && has.arnParts.String() != p.upkeep.arnParts.String() {
-			others = append(others, n.name)
+			app.Say(fmt.Sprintf("Warning: %s has %s, but another folder has %s. Correct the wrong one.",
+				p.path(n.name, configFile), has.arnParts, p.upkeep.arnParts))
 		}
-	}
-	if others != nil {
-		app.Say(fmt.Sprintf("Warning: all nodes need the same parts of ARNs, but config.yaml does not have %s for %s.",
-			p.upkeep.arnParts, strings.Join(others, ", ")))
 	}
 }

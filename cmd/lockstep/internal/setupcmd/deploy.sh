@@ -3,7 +3,7 @@
 #
 #   sh deploy.sh [PACKAGE] [NAME...]
 #
-# PACKAGE is a deb or an rpm. Omit it if the hosts have Lockstep already. The default is every node in this folder.
+# PACKAGE is a deb or an rpm. Omit it if the hosts have Lockstep already. The default is every node that has a folder here.
 # Set the user, port or jump host in ~/.ssh/config.
 #
 # You can repeat it. On a host whose node has ever started, it changes nothing, and lists the differences.
@@ -52,14 +52,15 @@ on_host() {
   stage=$(mktemp -d /run/lockstep-deploy.XXXXXX)
   trap 'rm -rf "$stage"' EXIT
   trap 'exit 1' HUP INT TERM PIPE
-  timeout 60 tar -xof files -C "$stage"
+  timeout 60 tar --no-overwrite-dir -xof files -C "$stage"
   [ -s "$stage/peer-key.pem" ] || fail "The node's files did not arrive."
 
   if has_started; then
     differences=$(list_differences)
     echo "This node has started before, so nothing was changed. ${differences:+Differences:
 }${differences:-There are no differences.}"
-    systemctl is-active --quiet lockstep || echo "Warning: it is not running. See 'journalctl -u lockstep'."
+    systemctl is-active --quiet lockstep ||
+      fail "It is not running. Read 'journalctl -u lockstep' and correct /etc/lockstep on the host, then start it."
     return
   fi
 
@@ -69,6 +70,8 @@ on_host() {
     rpm --upgrade --replacepkgs package.rpm
   fi
   systemctl cat lockstep >/dev/null 2>&1 || fail "Lockstep is not installed here: specify a deb or an rpm."
+  systemctl stop lockstep # An earlier attempt may still be restarting it.
+  systemctl reset-failed lockstep 2>/dev/null || true
   sh "$stage/install.sh"
 
   sleep 2 # A node that cannot start has ended by then.
@@ -80,7 +83,7 @@ on_host() {
 
 # All commands for a host share one connection, so ssh asks for a password only once.
 remote() {
-  ssh -o ControlMaster=auto -o ControlPersist=60 -o "ControlPath=$work/ssh" "$@"
+  ssh -o ControlMaster=auto -o ControlPersist=60 -o "ControlPath=$work/$count" "$@"
 }
 
 deploy() {
@@ -96,10 +99,15 @@ deploy() {
     [ ! -t 0 ] || terminal=-t
     remote $terminal -o LogLevel=error "$host" "sh $temp/deploy.sh --as-user $temp" || result=1
   fi
+  [ $result = 0 ] || remote -n "$host" "rm -rf $temp" 2>/dev/null
   return $result
 }
 
 case ${1:-} in
+-h | --help)
+  sed -n '2,/^set/s/^# \{0,1\}//p' "$0"
+  exit
+  ;;
 --as-user)
   trap 'rm -rf "$2" 3<>"$2/files"' EXIT # Opening the pipe releases the sender if sudo has failed.
   trap 'exit 1' HUP INT TERM PIPE
@@ -112,7 +120,7 @@ case ${1:-} in
   ;;
 esac
 
-here=$(dirname "$0") package='' names='' failed=''
+here=$(dirname "$0") package='' names='' failed='' count=0
 [ -e "$here/operator/nodes.txt" ] || fail "$here/operator is missing. It lists the nodes' hosts."
 nodes=$(cat "$here"/operator/nodes.txt "$here"/operator/added-*.txt 2>/dev/null | tr -d '\r' | grep '^[a-z0-9].*=')
 for word in "$@"; do
@@ -136,10 +144,13 @@ set -f
 for node in $nodes; do
   name=${node%%=*} host=$(echo "$node" | sed 's/^[^=]*=\[*//; s/\]*:[0-9]*\(@.*\)*$//')
   case ${names:-" $name "} in *" $name "*) ;; *) continue ;; esac
+  [ -n "$names" ] || [ -d "$here/$name" ] || continue
 
   echo "== $name on $host"
+  count=$((count + 1))
   (deploy "$name" "$host") || failed="$failed $name"
-  ssh -O exit -o "ControlPath=$work/ssh" "$host" 2>/dev/null || true
+  ssh -O exit -o "ControlPath=$work/$count" "$host" 2>/dev/null || true
 done
+[ $count != 0 ] || fail "$here has no node's folder: repeat 'lockstep setup'."
 [ -z "$failed" ] || fail "Failed:$failed. Correct the cause, and repeat this command."
 echo "Done."
