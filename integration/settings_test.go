@@ -148,6 +148,15 @@ func TestDoctorFailsWithRejectedCredentials(t *testing.T) {
 	if finds() {
 		t.Error("doctor requires credentials")
 	}
+
+	token := filepath.Join(t.TempDir(), "token")
+	check(t, os.WriteFile(token, []byte("not.a.token"), 0o600))
+	cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), "doctor", "-o", "json")
+	cmd.Env = append(environment(c), "LOCKSTEP_WEB_IDENTITY_TOKEN_FILE="+token,
+		"LOCKSTEP_ROLE=arn:aws:iam::000000000000:role/monitor")
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), `"check": "credentials"`) {
+		t.Errorf("doctor accepts a refused login: %v: %s", err, out)
+	}
 }
 
 func TestDoctorTellsADeliberateSealFromDamage(t *testing.T) {
@@ -157,7 +166,7 @@ func TestDoctorTellsADeliberateSealFromDamage(t *testing.T) {
 	says(t, c, true, "operator seal --addr "+held.APIAddr)
 	restartWith(held, func(*config.Node) {})
 	restartWith(crashed, func(*config.Node) {})
-	awaitDoctor(t, c, held.Name+" is sealed, because an operator sealed it on purpose")
+	awaitDoctor(t, c, held.Name+": sealed on purpose by an operator")
 	says(t, c, false, "doctor", "audit search --event Seal", "operator unseal --addr "+crashed.APIAddr)
 	log, err := os.ReadFile(filepath.Join(held.Dir, "audit.jsonl"))
 	if err != nil || !strings.Contains(string(log), `"eventName":"Seal"`) {
@@ -220,7 +229,8 @@ func TestCheckActsAsTheUserOfTheNode(t *testing.T) {
 	line := "server --check --config " + filepath.Join(n.Dir, "config.yaml")
 	says(t, c, true, line, "is valid")
 
-	for _, file := range []string{n.Config.PeerTLS.KeyFile, filepath.Join(n.Dir, "config.yaml")} {
+	for _, file := range []string{n.Config.PeerTLS.KeyFile, filepath.Join(n.Dir, "config.yaml"),
+		n.Config.Audit.File} {
 		shell("chown 0:0 " + file + "; chmod 600 " + file)
 		out, err := command(t.Context(), t, c, strings.Fields(line)...)
 		_, advice, _ := strings.Cut(out, "run as root: ")

@@ -9,7 +9,7 @@ import (
 )
 
 // gateNode adapts a cluster.Node to the gate.Node interface. It converts the errors of the methods to *kms.Error. Every
-// request needs a lease or a confirmation, so both also check the partition.
+// request but Seal needs a lease or a confirmation, so both also check the partition.
 type gateNode struct {
 	*cluster.Node
 	partition *partitionGuard

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -101,20 +102,6 @@ func readFiles(cfg config.Node) (*configFiles, error) {
 	return f, nil
 }
 
-// readUsableFiles is like readFiles, but also refuses files with which the node would start and serve nobody.
-func readUsableFiles(cfg config.Node) (*configFiles, error) {
-	f, err := readFiles(cfg)
-	if err != nil {
-		return nil, err
-	}
-	if api := f.api.Load(); api != nil && time.Now().After(api.cert.Leaf.NotAfter) {
-		return nil, fmt.Errorf("api_tls: the certificate has expired on %s, so clients refuse it. The node would "+
-			"still start, because the other nodes depend on this node",
-			api.cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
-	}
-	return f, nil
-}
-
 // CheckAccess is offline.CheckAccess for the files that a node reads.
 func CheckAccess(cfg config.Node, configFile string) (warnings []string, checked bool, err error) {
 	groups := []config.TLSFiles{cfg.PeerTLS, cfg.APITLS, cfg.KMIPTLS, keyStoreFiles(&cfg)}
@@ -134,16 +121,25 @@ func CheckAccess(cfg config.Node, configFile string) (warnings []string, checked
 		}
 	}
 	slices.Sort(needed)
-	return offline.CheckAccess(cfg.DataDir, configFile, slices.Compact(needed), optional)
+	auditFile := audit.OwnPath(cfg.Audit.File, cfg.Name)
+	return offline.CheckAccess(cfg.DataDir, auditFile, configFile, slices.Compact(needed), optional)
 }
 
 // Check validates cfg and the files that it names. It returns the errors that New would return and the warnings that
 // the node would give. It opens no data directory, collector or port, and writes nothing, so it is safe to call while
 // the node is running.
 func Check(cfg config.Node) (warnings []string, err error) {
-	f, err := readUsableFiles(cfg)
+	f, err := readFiles(cfg)
 	if err != nil {
 		return nil, err
+	}
+	if api := f.api.Load(); api != nil && time.Now().After(api.cert.Leaf.NotAfter) {
+		return nil, fmt.Errorf("api_tls: the certificate has expired on %s, so clients refuse it. The node would "+
+			"still start, because the other nodes depend on this node",
+			api.cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
+	}
+	if _, err := os.Stat(cfg.Audit.File); errors.Is(err, syscall.ENOTDIR) {
+		return nil, fmt.Errorf("audit.file: %w", err)
 	}
 	now := time.Now()
 	if warnings, err = checkAuditFiles(cfg); err != nil {

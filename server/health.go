@@ -36,9 +36,13 @@ func (n *node) health(st cluster.Status) sys.Health {
 		h.Epoch, _ = n.dir.Epochs()
 	}
 	h.WouldNotStart = n.watch.wouldNotStart.Load()
-	if held := n.dir.OperatorSeal(); h.Sealed && held.Damaged && !held.Cluster {
+	switch held := n.dir.OperatorSeal(); {
+	case !h.Sealed:
+	case held.Cluster:
+		h.SealedBy = wire.SealedByClusterSeal
+	case held.Damaged:
 		h.SealedBy = wire.SealedByDamage
-	} else if h.Sealed && (held.Node || held.Cluster) {
+	case held.Node:
 		h.SealedBy = wire.SealedByOperator
 	}
 	lease := n.lease()

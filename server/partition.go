@@ -23,18 +23,24 @@ const (
 type partitionReport struct {
 	Partition string `cbor:"1,keyasint"`
 	Confirmed bool   `cbor:"2,keyasint"` // Most voters have had this partition since the node started.
+
+	votes bool // set by the node that asked
 }
 
 // partitionVerdict says whether a node may serve.
 type partitionVerdict struct {
-	serves, confirmed bool
-	problem           string // set if another node disagrees, and this one does not serve
+	serves  bool
+	final   bool   // No later report changes it. If the node serves, its partition is confirmed.
+	dissent string // set if another node disagrees, and this one serves because older releases cannot decide
+	problem string // set if another node disagrees, and this one does not serve
 }
 
 // partitionGuard holds the verdict on this node's partition.
 type partitionGuard struct {
 	verdict atomic.Pointer[partitionVerdict]
 	decided chan struct{} // closed at the first verdict that serves or has a problem
+
+	searched atomic.Pointer[policySearch] // see node.partitions
 }
 
 func newPartitionGuard() *partitionGuard {
@@ -72,15 +78,16 @@ func (g *partitionGuard) await(ctx context.Context) error {
 }
 
 func (n *node) servePartition(context.Context, struct{}) (partitionReport, error) {
-	return partitionReport{n.cfg.Partition, n.partition.verdict.Load().confirmed}, nil
+	v := n.partition.verdict.Load()
+	return partitionReport{Partition: n.cfg.Partition, Confirmed: v.final && v.serves}, nil
 }
 
-// comparePartitions runs until the partition is confirmed. From then on, no other node can stop this one.
+// comparePartitions runs until the verdict is final.
 func (n *node) comparePartitions(ctx context.Context) {
 	for decided := false; ; {
-		voters := n.cluster.VoterNames()
+		voters, others := n.cluster.Roll()
 		was := *n.partition.verdict.Load()
-		v := judgePartition(n.cfg.Partition, n.askPartitions(ctx, voters), len(voters), was)
+		v := judgePartition(n.cfg.Partition, n.askPartitions(ctx, voters, others), len(voters), was)
 		n.partition.verdict.Store(&v)
 		if v.problem != "" && v.problem != was.problem {
 			n.log.Error("this node does not serve, because " + v.problem)
@@ -89,7 +96,7 @@ func (n *node) comparePartitions(ctx context.Context) {
 			decided = true
 			close(n.partition.decided)
 		}
-		if v.confirmed {
+		if v.final {
 			return
 		}
 
@@ -104,12 +111,13 @@ func (n *node) comparePartitions(ctx context.Context) {
 	}
 }
 
-// askPartitions returns the reports of the voters that respond. It waits for no others after a confirmed one.
-func (n *node) askPartitions(ctx context.Context, voters []string) (reports []partitionReport) {
+// askPartitions returns the reports of the members that respond. It waits for no others after a confirmed one.
+func (n *node) askPartitions(ctx context.Context, voters, others []string) (reports []partitionReport) {
 	ctx, cancel := context.WithTimeout(ctx, partitionTimeout)
 	defer cancel()
-	responses := make(chan *partitionReport, len(voters))
-	for _, name := range voters {
+	members := append(voters, others...)
+	responses := make(chan *partitionReport, len(members))
+	for i, name := range members {
 		go func() {
 			r, err := n.servePartition(ctx, struct{}{})
 			if name != n.cfg.Name {
@@ -119,11 +127,12 @@ func (n *node) askPartitions(ctx context.Context, voters []string) (reports []pa
 				responses <- nil
 				return
 			}
+			r.votes = i < len(voters)
 			responses <- &r
 		}()
 	}
 
-	for range voters {
+	for range members {
 		if r := <-responses; r != nil && r.Confirmed {
 			return []partitionReport{*r}
 		} else if r != nil {
@@ -133,26 +142,33 @@ func (n *node) askPartitions(ctx context.Context, voters []string) (reports []pa
 	return reports
 }
 
-// judgePartition returns the verdict that follows from the voters' reports, and from the previous one.
+// judgePartition returns the verdict that follows from the members' reports, and from the previous one.
 func judgePartition(own string, reports []partitionReport, voters int, was partitionVerdict) partitionVerdict {
 	counts, other := map[string]int{}, ""
 	for _, r := range reports {
-		counts[r.Partition]++
+		if r.votes {
+			counts[r.Partition]++
+		}
 		switch wins := r.Confirmed || (r.Partition != "" && counts[r.Partition] > voters/2); {
 		case wins && r.Partition == own:
-			return partitionVerdict{serves: true, confirmed: true}
+			return partitionVerdict{serves: true, final: true}
 		case wins:
-			return partitionVerdict{problem: fmt.Sprintf("its partition is %q, but the cluster's is %q: set "+
-				"'partition: %[2]s' in its configuration, and restart it. To change the partition on purpose, stop "+
-				"all nodes before you start any", own, r.Partition)}
-		case r.Partition != "" && r.Partition != own:
+			return partitionVerdict{final: true, problem: fmt.Sprintf("its partition is %q, but the cluster's is %q: "+
+				"set 'partition: %[2]s' in its configuration, and restart it. To change the partition on purpose, "+
+				"stop all nodes before you start any", own, r.Partition)}
+		case r.votes && r.Partition != "" && r.Partition != own:
 			other = r.Partition
 		}
 	}
 
 	switch {
 	case was.serves, counts[own]+counts[""] > voters/2: // Older releases agree with anyone.
-		return partitionVerdict{serves: true}
+		v := partitionVerdict{serves: true}
+		if other != "" {
+			v.dissent = fmt.Sprintf("this node's partition is %q, but another voter's is %q, so one of them ignores "+
+				"Deny statements: correct the wrong 'partition' setting, and restart that node", own, other)
+		}
+		return v
 	case other != "":
 		return partitionVerdict{problem: fmt.Sprintf("its partition is %q, another voter's is %q, and no majority "+
 			"decides: start the other voters, or correct the wrong 'partition' setting and restart that node", own,

@@ -8,11 +8,13 @@ import (
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
-// configWatch finds out whether the configuration file would start the node again. Only the problemWatcher uses it.
+// configWatch reads the configuration file again when it changes. Only the problemWatcher uses it.
 type configWatch struct {
 	file string
 	load func() (config.Node, error)
-	good [sha256.Size]byte // the hash of a content that gives the running configuration
+
+	sum [sha256.Size]byte // of the last content that was valid
+	cfg config.Node       // what that content gave
 }
 
 // WatchConfig makes the node warn while its configuration file would not start it. The function load reads that file
@@ -20,27 +22,37 @@ type configWatch struct {
 func (s *Server) WatchConfig(file string, load func() (config.Node, error)) {
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
 		s.node.watch.config.Store(&configWatch{file: file, load: load})
+		s.node.watch.wake()
 	}
 }
 
-// warnings quotes nothing, even for the log, because a syntax error may quote a token.
-func (c *configWatch) warnings(n *node) []warning {
-	if c == nil {
-		return nil
-	}
+func (c *configWatch) current() (_ config.Node, err error) {
 	content, err := os.ReadFile(c.file)
 	defer clear(content)
-	if err == nil && sha256.Sum256(content) == c.good {
-		return nil
+	if sum := sha256.Sum256(content); err == nil && sum != c.sum {
+		c.sum = [sha256.Size]byte{}
+		if c.cfg, err = c.load(); err == nil {
+			c.sum = sum
+		}
+	}
+	return c.cfg, err
+}
+
+// checkRestart finds out whether the node would start again. The warning quotes nothing, even for the log, because a
+// syntax error may quote a token.
+func (w *problemWatcher) checkRestart() []warning {
+	var err error
+	cfg := w.node.cfg
+	if c := w.config.Load(); c != nil {
+		cfg, err = c.current()
+	}
+	hasChanged := err != nil || !reflect.DeepEqual(cfg, w.node.cfg)
+	if err == nil {
+		_, err = readFiles(cfg)
 	}
 
-	cfg, err := c.load()
-	if err == nil && reflect.DeepEqual(cfg, n.cfg) {
-		c.good = sha256.Sum256(content)
-	} else if err == nil {
-		_, err = readUsableFiles(cfg)
-	}
-	if err == nil {
+	w.wouldNotStart.Store(err != nil)
+	if err == nil || !hasChanged { // Certificates have warnings of their own.
 		return nil
 	}
 	return []warning{{text: "the configuration file would no longer start this node: do not restart it until " +

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -41,7 +42,7 @@ func (all healthWarnings) fields() (string, *[]wire.NodeWarning) {
 // warnings returns the node's current warnings.
 func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	all := clusterWarnings(st, initialized)
-	all.add(wire.WarningPartition, n.partition.problem())
+	all.add(wire.WarningPartition, cmp.Or(n.partition.problem(), n.partition.verdict.Load().dissent))
 	all.add(wire.WarningCutOff, n.cutOffWarning())
 	all.add(wire.WarningScheduleHeld, n.onHoldWarning())
 	all.add(wire.WarningTimeAhead, n.timeAheadWarning())

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -117,16 +118,9 @@ func (w *problemWatcher) wake() {
 }
 
 func (w *problemWatcher) check(ctx context.Context, now time.Time) {
-	unapplied, invalid := w.node.reloadTLSFiles(ctx, now), w.config.Load().warnings(w.node)
-	var unusable error
-	if len(unapplied) > 0 { // A restart applies some changes that a reload refuses.
-		_, unusable = readUsableFiles(w.node.cfg)
-	}
-	w.wouldNotStart.Store(unusable != nil || len(invalid) > 0)
-
 	notes := slices.Concat(
-		withCode(wire.WarningTLSReload, unapplied),
-		withCode(wire.WarningConfigInvalid, invalid),
+		withCode(wire.WarningTLSReload, w.node.reloadTLSFiles(ctx, now)),
+		withCode(wire.WarningConfigInvalid, w.checkRestart()),
 		withCode(wire.WarningCertificateExpiry, expiryWarnings(w.node.files.expiries(), now)),
 		withCode(wire.WarningRegionMissing, w.node.regionWarnings()),
 		withCode(wire.WarningMemoryLow, w.node.memoryWarnings()),
@@ -172,12 +166,23 @@ func (n *node) regionWarnings() []warning {
 		"'regions' setting", urgent: true, detail: strings.Join(lost, ", ")}}
 }
 
-// partitions returns the node's partition, and any other that stored policies name.
+// partitions returns the node's partition, and any other that stored policies name. A slow search is reused.
 func (n *node) partitions() (own, foreign string) {
-	if view := n.catalog.View(); view != nil {
-		foreign = view.ForeignARNs().Other
+	last := n.partition.searched.Load()
+	if view := n.catalog.View(); view != nil && (last == nil || time.Now().After(last.until)) {
+		began := time.Now()
+		last = &policySearch{foreign: view.ForeignARNs().Other}
+		if took := time.Since(began); took > 10*time.Millisecond {
+			last.until = began.Add(min(backgroundReuse*took, watchInterval))
+		}
+		n.partition.searched.Store(last)
 	}
-	return n.cfg.Partition, foreign
+	return n.cfg.Partition, cmp.Or(last, &policySearch{}).foreign
+}
+
+type policySearch struct {
+	foreign string
+	until   time.Time
 }
 
 // memoryWarnings warns while the node is short of memory.

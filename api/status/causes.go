@@ -38,7 +38,7 @@ var causes = []cause{
 	{disk, []*Kind{space}, []*Kind{noQuorum, noLease, unheard, bearing, behind, disconnected}},
 	{auditBlocked, []*Kind{auditSink, auditDegraded, space}, auditSymptoms},
 	{digestSplit, []*Kind{toldDigestSplit}, []*Kind{noQuorum}},
-	{partition, []*Kind{toldPartition}, []*Kind{unheard, bearing}},
+	{partition, []*Kind{toldPartition}, []*Kind{unheard, bearing, noMajority, joining}},
 	{emptied, nil, append([]*Kind{toldMembership}, quorumSymptoms...)},
 	{stalled, []*Kind{peerNetwork, isolated}, []*Kind{QuorumMissed, AuditUnreadable, noQuorum, noLease, behind, unheard,
 		bearing}},

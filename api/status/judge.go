@@ -58,6 +58,9 @@ func (r *Report) Judge(now time.Time) {
 		switch {
 		case h.Reason == partition.Check: // It needs a restart before it is worth unsealing.
 			r.Warn(partition, h.Name)
+			if h.SealedBy != "" {
+				r.judgeSealed(n)
+			}
 		case h.Sealed && h.Initialized:
 			r.judgeSealed(n)
 		case isCutOff(h) && h.Reason == string(kms.CodeNoQuorum): // judgeCutOff reports it.

@@ -74,7 +74,7 @@ var (
 	noQuorum = reason("no_quorum", "not accepting writes, because there is no quorum",
 		"restore nodes or the network until a majority is up; an election takes about a second")
 	partition = reason("partition", "not serving requests, because the partition setting differs from the voters'",
-		"set the partition that the node's message names, and restart and unseal the node")
+		"compare partition in the configuration of all nodes. Correct the wrong one, and restart and unseal that node")
 	sealConfig = reason("seal_config", "the seal configuration cannot be read",
 		"keep every data directory; the node's log says what is wrong with the seal configuration")
 	sealedReason = reason("sealed", "sealed, and not serving requests",
@@ -93,9 +93,12 @@ var (
 	sealedOnPurpose = kind(Problem, "sealed", "{node} is sealed, because an operator sealed it on purpose",
 		"ask that person before you unseal, because it may be the response to an intrusion. To find out who it was, "+
 			"run 'lockstep audit search --event Seal'. If all nodes are sealed, search their audit files for "+
-			"\"eventName\":\"Seal\" instead. Then run 'lockstep operator unseal --cluster'")
+			"\"eventName\":\"Seal\" instead. Then run 'lockstep operator unseal --cluster'").
+		plainly("{node}: sealed on purpose by an operator", "")
 	sealedBesideOther = sealed.advising("unseal only this node, because another was sealed on purpose: 'lockstep " +
 		"operator unseal --addr {addr}'").like(sealed)
+	sealedUnasked = sealed.advising("run 'lockstep doctor' with this node's address, which says whether it was " +
+		"sealed on purpose. If not, submit the key shares: 'lockstep operator unseal --cluster'").like(sealed)
 	sealedByDamage = kind(Problem, "sealed", "{node} is sealed, and its file held.json is damaged",
 		"that file records whether an operator has sealed the node, so the node does not unseal automatically. Check "+
 			"the disk, and 'lockstep audit search --event Seal'. Then run 'lockstep operator unseal --addr {addr}', "+
@@ -209,7 +212,7 @@ var (
 	timeAhead       = told.advising(followMessage)
 	peersIncomplete = told.advising(followMessage)
 	toldPartition   = told.advising(followMessage)
-	configInvalid   = told.advising(followMessage)
+	configInvalid   = told.advising("run that command on the node, and correct what it reports")
 	tlsReload       = told.advising(followMessage)
 	auditDegraded   = told.advising(followMessage)
 	toldCertificate = told.as(certificate)
@@ -483,7 +486,7 @@ var (
 	DataSpace     = space.saying("only {free} GB of space is free for the data directory")
 	configuration = kind(Problem, "config", "{message}",
 		"fix the reported problem, then run 'lockstep server --config FILE --check'")
-	configReminder  = kind(Reminder, "config", "{message}", configuration.Advice)
+	ConfigReminder  = kind(Reminder, "config", "{message}", configuration.Advice)
 	certificateFile = certificate.saying("{message}")
 	AuditDamage     = kind(Problem, "audit_damage", "{message}",
 		"keep the file and any copies of its records in other sinks; to check it again: "+

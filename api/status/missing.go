@@ -227,7 +227,7 @@ func (r *Report) JudgeUnasked(members []kms.Member) {
 		case !m.Healthy:
 			r.Warn(unwell, m.Name, cmp.Or(m.Reason, "no leader reports its status"))
 		case m.Sealed:
-			r.Warn(sealed, m.Name)
+			r.Warn(sealedUnasked, m.Name)
 		}
 	}
 }

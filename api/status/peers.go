@@ -59,7 +59,7 @@ func (r *Report) warnUnreachablePeer(from *wire.HealthAnswer, p wire.Unreachable
 		}
 		k = isolated
 		for i, f := range r.Findings {
-			if f.Kind == sealed && f.Subject == h.Name {
+			if f.is(sealedReason) && f.Subject == h.Name {
 				r.Findings[i].Kind = sealedAndIsolated
 			}
 		}

@@ -217,7 +217,7 @@ func (r *Report) JudgeConfig(warnings []string) {
 	for _, text := range warnings {
 		switch {
 		case strings.Contains(text, awsenv.ProfileIgnored): // The destination in use may be the intended one.
-			r.Warn(configReminder, text)
+			r.Warn(ConfigReminder, text)
 		case strings.Contains(text, "certificate"):
 			r.Warn(certificateFile, text)
 		default:

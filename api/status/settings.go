@@ -36,7 +36,7 @@ func (r *Report) judgeSettings(members []kms.Member, reports map[string]*nodeRep
 		for _, value := range slices.Sorted(maps.Keys(nodes[name])) {
 			groups = append(groups, value+" on "+strings.Join(nodes[name][value], ", "))
 		}
-		if len(groups) > 1 {
+		if len(groups) > 1 && name != "partition" { // The nodes warn of that, which must not be rolled out.
 			r.Warn(settingDiffers, name, strings.Join(groups, "; "))
 		}
 	}

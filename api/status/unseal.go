@@ -13,13 +13,19 @@ import (
 
 // judgeSealed never advises to relay shares while that would undo an operator's seal.
 func (r *Report) judgeSealed(n *Reported) {
-	onPurpose := func(n *Reported) bool { return n.Health != nil && n.Health.SealedBy == wire.SealedByOperator }
+	anyBy := func(cause string) bool {
+		return slices.ContainsFunc(r.Nodes, func(n *Reported) bool {
+			return n.Health != nil && n.Health.SealedBy == cause
+		})
+	}
 	switch h := n.Health; {
-	case onPurpose(n):
+	case h.SealedBy == wire.SealedByOperator, anyBy(wire.SealedByClusterSeal): // This node may have missed the latter.
 		r.Warn(sealedOnPurpose, h.Name)
 	case h.SealedBy == wire.SealedByDamage:
 		r.Warn(sealedByDamage, h.Name, n.Addr)
-	case slices.ContainsFunc(r.Nodes, onPurpose):
+	case n.SealStatus == nil: // A Watch hears of a sealed node only from the leader.
+		r.Warn(sealedUnasked, h.Name)
+	case anyBy(wire.SealedByOperator):
 		r.Warn(sealedBesideOther, h.Name, n.Addr)
 	default:
 		r.Warn(sealed, h.Name)

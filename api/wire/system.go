@@ -46,7 +46,8 @@ type HealthAnswer struct {
 	// ListsNoPeers says that the cluster has several members, but this node's peers setting names only itself.
 	ListsNoPeers bool `json:"lists_no_peers,omitzero"`
 
-	// SealedBy is "operator" if the node was sealed on purpose, and "damage" if the file that would tell is damaged.
+	// SealedBy is "operator" if this node was sealed on purpose, and "cluster_seal" if all nodes were. It is "damage"
+	// if the file that would tell is damaged.
 	SealedBy string `json:"sealed_by,omitempty"`
 	// WouldNotStart says that the node's configuration or certificate files have become unusable since it started.
 	WouldNotStart bool `json:"would_not_start,omitzero"`
@@ -82,8 +83,9 @@ type HealthAnswer struct {
 
 // The values of HealthAnswer.SealedBy.
 const (
-	SealedByOperator = "operator"
-	SealedByDamage   = "damage"
+	SealedByOperator    = "operator"
+	SealedByClusterSeal = "cluster_seal"
+	SealedByDamage      = "damage"
 )
 
 // UnreachablePeer is a member to which a node cannot open new connections.

@@ -146,7 +146,9 @@ func checkDataDir(r *status.Report, dir string) error {
 func checkConfiguredFiles(r *status.Report, cfg config.Node, file string) error {
 	denied, _, unreadable := server.CheckAccess(cfg, file)
 	warnings, err := server.Check(cfg)
-	warnings = append(warnings, denied...)
+	for _, text := range denied { // The node may get access in a way that cannot be seen.
+		r.Warn(status.ConfigReminder, text)
+	}
 	if err = cmp.Or(unreadable, err); err != nil {
 		warnings = append(warnings, err.Error())
 	}

@@ -10,7 +10,7 @@ import (
 
 // OpenAs returns the error that another user would get from opening a file, with its directories and ACLs. The first
 // group is that user's own. The error is errors.ErrUnsupported if this process cannot act as that user.
-func OpenAs(user int, groups []int, path string) error {
+func OpenAs(user int, groups []int, path string, flag int) error {
 	result := make(chan error)
 	go func() {
 		if user != os.Geteuid() {
@@ -22,7 +22,7 @@ func OpenAs(user int, groups []int, path string) error {
 			}
 		}
 
-		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+		fd, err := unix.Open(path, flag|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 		if err == nil {
 			unix.Close(fd)
 		}

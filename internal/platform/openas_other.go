@@ -5,4 +5,4 @@ package platform
 import "errors"
 
 // OpenAs needs Linux, where a single thread can act as another user.
-func OpenAs(int, []int, string) error { return errors.ErrUnsupported }
+func OpenAs(int, []int, string, int) error { return errors.ErrUnsupported }

@@ -379,7 +379,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 		At: m.Time(), Keys: int(m.Keys), Unreadable: from.unreadable, Notes: append(from.tokenNotes(), from.notes...)}
 	answer.Notes = append(answer.Notes, from.approvalNote(k.FSM.View()))
 	if warning := from.foreign.Warning(); warning != "" {
-		answer.Notes = append(answer.Notes, warning)
+		answer.Notes = append([]string{warning}, answer.Notes...)
 	}
 	if from.catalog == nil { // A new cluster has nothing to compare with.
 		return answer, nil

@@ -44,12 +44,21 @@ func (n *Node) PeerAddrs() map[string][]string {
 	return all
 }
 
-// VoterNames returns the names of the voters that this node knows.
-func (n *Node) VoterNames() (names []string) {
-	for _, s := range n.raft.Voters() {
-		names = append(names, string(s.Address))
+// Roll returns the names of the members that this node knows. An earlier node that had this one's name is listed as "".
+func (n *Node) Roll() (voters, others []string) {
+	for _, s := range n.raft.Servers() {
+		name := string(s.Address)
+		if name == n.name && string(s.ID) != n.nodeID {
+			name = ""
+		}
+
+		if s.Suffrage == raft.Voter {
+			voters = append(voters, name)
+		} else {
+			others = append(others, name)
+		}
 	}
-	return names
+	return voters, others
 }
 
 // HasLeader reports whether this node knows a leader.

@@ -17,7 +17,8 @@ const installedConfigDir = "/etc/lockstep"
 
 // CheckAccess finds the files that the user of a data directory cannot read. It returns an error if a start would
 // certainly fail, and otherwise warnings. checked is false if that user is unknown, or cannot be impersonated.
-func CheckAccess(dataDir, configFile string, needed, optional []string) (warnings []string, checked bool, err error) {
+func CheckAccess(dataDir, auditFile, configFile string, needed, optional []string) (
+	warnings []string, checked bool, err error) {
 	o, ok := ownerOf(dataDir)
 	if !ok {
 		return nil, isOwnedByRoot(dataDir), nil
@@ -28,6 +29,16 @@ func CheckAccess(dataDir, configFile string, needed, optional []string) (warning
 
 	// A node that root has started may run as root, and files that await installation get their owner then.
 	isCertain := isOwnedBy(filepath.Join(dataDir, "node.json"), o.id) && CheckOwners(dataDir, "") == nil
+	isCertain = isCertain || o.id == os.Geteuid()
+	for _, file := range []string{auditFile, filepath.Join(dataDir, "lock"), filepath.Join(dataDir, "raft/raft.db")} {
+		info, _ := os.Lstat(file) // Root must not be told to follow a link.
+		if isCertain && info != nil && info.Mode().IsRegular() && errors.Is(o.open(file, os.O_RDWR), fs.ErrPermission) {
+			word := text.ShellWord(file)
+			err = errors.Join(err, fmt.Errorf("user %s cannot write %s, so the node cannot start: run as root: chown "+
+				"-h %[1]s %[3]s && chmod u+rw %[3]s", o.name, file, word))
+		}
+	}
+
 	if configFile != "" {
 		isCertain = isCertain && o.isInstalled(configFile)
 		needed = append([]string{configFile}, needed...)
@@ -40,8 +51,8 @@ func CheckAccess(dataDir, configFile string, needed, optional []string) (warning
 		obstacle, info := o.obstacle(file)
 		problem := fmt.Sprintf("user %s cannot read %s", o.name, file)
 		advice := o.accessAdvice(obstacle, info)
-		_, group := platform.Owner(info)
-		mayGetGroup := group != 0 && info.Mode()&0o050 != 0 // The service manager can add groups.
+		id, group := platform.Owner(info)
+		mayGetGroup := id != o.id && group != 0 && info.Mode()&0o050 != 0 // The service manager can add groups.
 		if isCertain && i < len(needed) && !mayGetGroup {
 			err = errors.Join(err, fmt.Errorf("%s, so the node cannot start: %s", problem, advice))
 		} else {
@@ -59,13 +70,17 @@ func isOwnedByRoot(dataDir string) bool {
 
 // canOpen is true for a file that is missing, which other checks report.
 func (o owner) canOpen(path string) (can, known bool) {
+	err := o.open(path, os.O_RDONLY)
+	return !errors.Is(err, fs.ErrPermission), !errors.Is(err, errors.ErrUnsupported)
+}
+
+func (o owner) open(path string, flag int) error {
 	var groups []int
 	for _, g := range o.groups {
 		id, _ := strconv.Atoi(g)
 		groups = append(groups, id)
 	}
-	err := platform.OpenAs(o.id, groups, path)
-	return !errors.Is(err, fs.ErrPermission), !errors.Is(err, errors.ErrUnsupported)
+	return platform.OpenAs(o.id, groups, path, flag)
 }
 
 // isInstalled reports whether a configuration file is in a place from which the node may be started.
@@ -98,6 +113,9 @@ func (o owner) obstacle(file string) (path string, info fs.FileInfo) {
 
 func (o owner) accessAdvice(path string, info fs.FileInfo) string {
 	word, mode := text.ShellWord(path), "g+r"
+	if id, _ := platform.Owner(info); id == o.id && !info.IsDir() {
+		return "run as root: chmod u+r " + word
+	}
 	if info.IsDir() && path != installedConfigDir { // It may hold the secrets of others.
 		return "move the file out of " + path + ", or let that user enter this directory"
 	} else if info.IsDir() {

@@ -69,7 +69,7 @@ func ownerOf(dir string) (o owner, ok bool) {
 	o = owner{name: strconv.Itoa(id), id: id, groups: []string{strconv.Itoa(group)}}
 	if u, err := user.LookupId(o.name); err == nil {
 		more, _ := u.GroupIds()
-		o.name, o.groups = u.Username, append(o.groups, more...)
+		o.name, o.groups = u.Username, append([]string{u.Gid}, more...)
 	}
 	if id == os.Geteuid() { // A container's groups are in no file.
 		own, _ := os.Getgroups()

@@ -93,7 +93,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		return nil, err
 	}
 	blocked = d.runChecks(ctx, blocked)
-	if d.rejection != nil && a.HasIdentity() {
+	if a.HasIdentity() && (d.rejected || (blocked == nil && d.members == nil && d.loginFails(ctx))) {
 		r.Warn(status.CredentialsRejected, cli.LostCredentialAdvice)
 	}
 	judgeChecklist(r, d.members)

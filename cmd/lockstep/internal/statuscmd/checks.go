@@ -1,7 +1,6 @@
 package statuscmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -50,7 +49,7 @@ type doctor struct {
 	client  *client.Client
 	members []kms.Member
 
-	rejection  error  // of the credentials
+	rejected   bool   // whether the credentials were
 	rootKeyUse string // the last item of the checklist
 
 	status    *kms.ClusterStatusAnswer
@@ -130,7 +129,7 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 			blocked = err
 		}
 		if kms.CodeOf(err) == kms.CodeUnauthenticated { // More failures would only trigger the node's back-off.
-			d.rejection = cmp.Or(d.rejection, err)
+			d.rejected = true
 			blocked = errors.New("no valid credentials. " + cli.LostCredentialAdvice)
 		}
 		if err != nil {
@@ -147,6 +146,12 @@ func (d *doctor) runChecks(ctx context.Context, blocked error) error {
 		d.Report.Skip(strings.Join(partial, " and ")+" in other accounts", "run doctor as an identity in each account")
 	}
 	return nil
+}
+
+// loginFails reports whether the exchange of a token for a session is refused. Anyone may ask who they are.
+func (d *doctor) loginFails(ctx context.Context) bool {
+	_, err := d.client.GetCallerIdentity(ctx)
+	return kms.CodeOf(err) == kms.CodeInvalidIdentityToken || kms.CodeOf(err) == kms.CodeAccessDenied
 }
 
 func judgeCollected(ctx context.Context, d *doctor) error {
