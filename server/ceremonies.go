@@ -11,8 +11,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/ceremonies"
-	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/operator"
 )
 
@@ -197,24 +195,12 @@ func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.Res
 		return nil, err
 	}
 	n.cluster.SettleSites(ctx)
-	answer, _, err := n.RestoreSnapshot(ctx, q, nil)
+	answer, _, err := n.ceremonies.RestoreSnapshot(ctx, q, nil)
 	return answer, err
 }
 
-// RestoreSnapshot implements gate.Cluster.
-func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve gate.Approve) (
-	*ceremony.RestoreSnapshotAnswer, uint64, error) {
-	return n.ceremonies.RestoreSnapshot(ctx, q, approve)
-}
-
-// ReadStaged implements gate.Cluster.
-func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
-	read func(*catalog.View) (keep bool, err error)) (uint64, error) {
-	return n.ceremonies.ReadStaged(ctx, q, read)
-}
-
-// Rejoin implements gate.Cluster.
-func (n *node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, remind gate.Remind,
-	approve gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
-	return n.ceremonies.Rejoin(ctx, q, merge, remind, approve)
+// controls implements service.Cluster. The ceremonies' restore and merge take the place of the Keeper's.
+type controls struct {
+	*node
+	*ceremonies.Node
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 )
 
-// Level implements gate.Cluster.
+// Level implements service.Cluster.
 func (n *node) Level(ctx context.Context) *kms.LevelAnswer { return levelAnswer(n.cluster.Levels(ctx)) }
 
-// TakeLevel implements gate.Cluster.
+// TakeLevel implements service.Cluster.
 func (n *node) TakeLevel(ctx context.Context) (uint64, error) {
 	index, err := n.cluster.TakeLevel(ctx)
 	return index, kmserr.From(err)
 }
 
-// HoldLevel implements gate.Cluster.
+// HoldLevel implements service.Cluster.
 func (n *node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 	index, err := n.cluster.HoldLevel(ctx, hold)
 	return index, kmserr.From(err)

@@ -41,7 +41,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// node implements sys.Node (init, unseal and health) and gate.Cluster (the operations on the cluster). It manages this
+// node implements sys.Node (init, unseal and health) and gate.Cluster, and most of service.Cluster. It manages this
 // node's seal, its cluster membership, and the relay of key shares to other nodes.
 type node struct {
 	*backup.Keeper
@@ -480,31 +480,31 @@ func (n *node) Members(ctx context.Context) ([]kms.Member, error) {
 	return out, nil
 }
 
-// AllowMember implements gate.Cluster.
+// AllowMember implements service.Cluster.
 func (n *node) AllowMember(ctx context.Context, name string) (uint64, error) {
 	index, err := n.cluster.Allow(ctx, name)
 	return index, kmserr.From(err)
 }
 
-// RemoveMember implements gate.Cluster.
+// RemoveMember implements service.Cluster.
 func (n *node) RemoveMember(ctx context.Context, name string) (uint64, error) {
 	index, err := n.cluster.Remove(ctx, name)
 	return index, kmserr.From(err)
 }
 
-// SetVote implements gate.Cluster.
+// SetVote implements service.Cluster.
 func (n *node) SetVote(ctx context.Context, name string, vote bool) (uint64, error) {
 	index, err := n.cluster.SetVote(ctx, name, vote)
 	return index, kmserr.From(err)
 }
 
-// TransferLeadership implements gate.Cluster.
+// TransferLeadership implements service.Cluster.
 func (n *node) TransferLeadership(ctx context.Context, name string) (string, error) {
 	leader, err := n.cluster.TransferLeadership(ctx, name)
 	return leader, kmserr.From(err)
 }
 
-// Seal implements gate.Cluster. This node is sealed last.
+// Seal implements service.Cluster. This node is sealed last.
 func (n *node) Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error) {
 	answer := kms.SealAnswer{Sealed: []string{n.cfg.Name}}
 	if cluster {

@@ -163,7 +163,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		ClientCertificates: cfg.ClientCertificates,
 		LoopbackIssuers:    cfg.Dev,
 		Logger:             s.logs.Of("service"),
-	}), nil
+	}, controls{n, n.ceremonies}), nil
 }
 
 // newBackupKeeper returns the part of the node that saves and restores backups.

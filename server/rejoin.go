@@ -60,7 +60,7 @@ func (s *Server) openRejoins() {
 	})
 }
 
-// NoteMerged implements gate.Cluster.
+// NoteMerged implements service.Cluster.
 func (n *node) NoteMerged(ctx context.Context, proof []byte) error {
 	m, err := archive.ManifestOf(proof)
 	if err != nil {
@@ -69,13 +69,13 @@ func (n *node) NoteMerged(ctx context.Context, proof []byte) error {
 	return kmserr.From(n.rejoins.NoteMerged(ctx, m))
 }
 
-// MergedUpTo implements gate.Cluster.
+// MergedUpTo implements service.Cluster.
 func (n *node) MergedUpTo(epoch uint64) uint64 { return n.rejoins.MergedUpTo(epoch) }
 
-// Ancestor implements gate.Cluster.
+// Ancestor implements service.Cluster.
 func (n *node) Ancestor() *ceremony.AncestorState { return n.rejoins.Ancestor() }
 
-// OpenPrevious implements gate.Cluster, for former states as well as those from before a restore.
+// OpenPrevious implements service.Cluster, for former states as well as those from before a restore.
 func (n *node) OpenPrevious(ctx context.Context, file string) (*ceremony.SnapshotAnswer, error) {
 	if id, ok := storage.AsideID(file); ok {
 		return n.rejoins.OpenFormer(ctx, id)
@@ -83,7 +83,7 @@ func (n *node) OpenPrevious(ctx context.Context, file string) (*ceremony.Snapsho
 	return n.Keeper.OpenPrevious(file)
 }
 
-// Copies implements gate.Cluster.
+// Copies implements service.Cluster.
 func (n *node) Copies() ceremony.Copies {
 	c := n.Keeper.Copies()
 	c.Erased = n.cluster.ErasedDiscard()

@@ -251,7 +251,7 @@ func askAll(ctx context.Context, members func(context.Context) []string, call fu
 	return answers, silent
 }
 
-// AdmitCertificateKey implements gate.Cluster.
+// AdmitCertificateKey implements service.Cluster.
 func (n *node) AdmitCertificateKey(ctx context.Context, name, key string) (uint64, error) {
 	index, err := n.cluster.AdmitCertificateKey(ctx, name, key)
 	return index, kmserr.From(err)

@@ -27,13 +27,13 @@ func sitesAnswer(seen *cluster.Sites) *kms.SitesAnswer {
 	return a
 }
 
-// SetSiteBound implements gate.Cluster.
+// SetSiteBound implements service.Cluster.
 func (n *node) SetSiteBound(ctx context.Context, site string, bound time.Duration) (uint64, error) {
 	index, err := n.cluster.SetSiteBound(ctx, site, bound)
 	return index, kmserr.From(err)
 }
 
-// Switchover implements gate.Cluster.
+// Switchover implements service.Cluster.
 func (n *node) Switchover(ctx context.Context, site string) (uint64, error) {
 	index, err := n.cluster.Switchover(ctx, site)
 	return index, kmserr.From(err)

@@ -26,25 +26,36 @@ import (
 // Service serves every operation. It is safe for concurrent use.
 type Service struct {
 	*gate.Gate
+	Controls    *Controls
 	revocations iam.Sweeper
 }
 
+// Cluster has the controls that only packages operator and merge receive.
+type Cluster interface {
+	operator.Cluster
+	merge.Cluster
+}
+
+// Controls holds the Cluster, so that tests can wrap it.
+type Controls struct{ Cluster }
+
 // New returns a Service.
-func New(c gate.Config) *Service {
+func New(c gate.Config, cluster Cluster) *Service {
+	controls := &Controls{cluster}
 	t := gate.NewTable()
 	keys.Bind(t)
 	schedule.Bind(t)
 	iam.Bind(t)
 	review.Bind(t)
 	crypto.Bind(t)
-	operator.Bind(t)
+	operator.Bind(t, controls)
 	secrets.Bind(t)
 	mounts.Bind(t)
 	vaultrules.Bind(t)
 	objects.Bind(t)
-	merge.Bind(t)
+	merge.Bind(t, controls)
 	approval.Bind(t)
-	return &Service{Gate: gate.New(c, t)}
+	return &Service{Gate: gate.New(c, t), Controls: controls}
 }
 
 // RunDue carries out the key rotations, expiries and deletions that are due. The leader calls it periodically; on other
@@ -77,7 +88,7 @@ func (s *Service) Held(limit int) int {
 
 // Reseal re-encrypts records that are still encrypted under keys that a rekey replaced. The leader calls it
 // periodically.
-func (s *Service) Reseal(ctx context.Context) error { return operator.Reseal(ctx, s.Gate) }
+func (s *Service) Reseal(ctx context.Context) error { return operator.Reseal(ctx, s.Gate, s.Controls) }
 
 // SweepRevocations forgets revoked sessions that have expired. The leader calls it periodically.
 func (s *Service) SweepRevocations(ctx context.Context) error {

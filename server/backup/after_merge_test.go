@@ -8,11 +8,11 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service"
 )
 
 type afterMerges struct {
-	gate.Cluster
+	service.Cluster
 	complete []bool
 }
 
@@ -22,8 +22,8 @@ func (a *afterMerges) AfterMerge(_ context.Context, _ *fsm.View, complete bool) 
 
 func TestOnlyACompleteMergeSettlesABackup(t *testing.T) {
 	w := newWorld(t)
-	seen := &afterMerges{Cluster: w.node.Service.Cluster}
-	w.node.Service.Cluster = seen
+	seen := &afterMerges{Cluster: w.node.Service.Controls.Cluster}
+	w.node.Service.Controls.Cluster = seen
 	for _, q := range []ceremony.MergeSnapshotRequest{{DryRun: true}, {Yes: true, Keys: []string{w.key}}, {Yes: true}} {
 		_, err := w.tryMerge(w.saved, q)
 		w.must(err)

@@ -14,7 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/service"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/merge"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -207,13 +209,13 @@ func TestMergeKeepsAnObjectWhoseErasureIsHeld(t *testing.T) {
 
 // secondRejoin records open items without applying changes, as a rejoin does for a state that it has merged before.
 type secondRejoin struct {
-	gate.Cluster
+	service.Cluster
 	lost *world
 }
 
-func (s secondRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, merge gate.Merge, _ gate.Remind,
+func (s secondRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, do merge.Func, _ merge.Remind,
 	_ gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
-	_, err := merge(s.lost.node.Catalog.View(), &ceremony.MergeSnapshotRequest{Yes: true}, true, gate.Siblings{})
+	_, err := do(s.lost.node.Catalog.View(), &ceremony.MergeSnapshotRequest{Yes: true}, true, merge.Siblings{})
 	return &ceremony.RejoinSiteAnswer{}, 0, err
 }
 
@@ -225,7 +227,7 @@ func TestLimitNeedsApprovalAsAnItemButNotInAMerge(t *testing.T) {
 	lost.putSecret("kv/merged", "1")
 	lost.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "ann"})
 	w.requireApprovals(2)
-	w.node.Service.Cluster = secondRejoin{w.node.Service.Cluster, lost}
+	w.node.Service.Controls.Cluster = secondRejoin{w.node.Service.Controls.Cluster, lost}
 	w.do(kms.OpRejoinSite, st.ValidRequests[kms.OpRejoinSite].Request(&st.Subject{}))
 	w.do(kms.OpDescribeSecret, &kms.SecretRequest{Name: "kv/merged"})
 	failed := w.closeItems(kms.OpAcceptOpenItems, w.listItems())

@@ -92,7 +92,7 @@ func (k *Keeper) stateToBackUp() (*fsm.View, error) {
 	return v, nil
 }
 
-// SaveSnapshot implements gate.Cluster. The backup is streamed.
+// SaveSnapshot implements service.Cluster. The backup is streamed.
 func (k *Keeper) SaveSnapshot(ctx context.Context, userAgent string) (*ceremony.SnapshotAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, discardPatience)
 	defer cancel()
@@ -113,7 +113,7 @@ func (k *Keeper) SaveSnapshot(ctx context.Context, userAgent string) (*ceremony.
 	}}, nil
 }
 
-// Copies implements gate.Cluster.
+// Copies implements service.Cluster.
 func (k *Keeper) Copies() ceremony.Copies {
 	c := ceremony.Copies{Node: k.Name}
 	var err error
@@ -135,7 +135,7 @@ func (k *Keeper) writeState(w io.Writer, v *fsm.View) (*archive.Manifest, error)
 	return archive.Write(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
 }
 
-// StageSnapshot implements gate.Cluster.
+// StageSnapshot implements service.Cluster.
 func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (uint64, error) {
 	stage, err := parseStage(q.Stage, q.Part)
 	if err != nil {
@@ -220,8 +220,8 @@ func (k *Keeper) writeParts(ctx context.Context, event string, writes ...fsm.Wri
 	}
 }
 
-// RestoreSnapshot implements gate.Cluster. It verifies the whole backup and saves the current state before it changes
-// anything. approve is nil for a caller without an identity.
+// RestoreSnapshot implements service.Cluster. It verifies the whole backup and saves the current state before it
+// changes anything. approve is nil for a caller without an identity.
 func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve gate.Approve) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	now := k.FSM.View()

@@ -253,7 +253,7 @@ func (k *Keeper) replicate(ctx context.Context, add marks) (err error) {
 	return err
 }
 
-// AfterMerge implements gate.Cluster. The merge is already committed, so a failure is only logged. At worst, its
+// AfterMerge implements service.Cluster. The merge is already committed, so a failure is only logged. At worst, its
 // source stays marked as ahead.
 func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) {
 	v := k.FSM.View()

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -130,7 +130,7 @@ func TestTagsThatDifferOnlyInCaseAreNotCombined(t *testing.T) {
 
 // mergeRecorder records whether a merge ended the reminder of a data directory.
 type mergeRecorder struct {
-	gate.Cluster
+	service.Cluster
 	merged bool
 }
 
@@ -140,8 +140,8 @@ func TestPlainMergeKeepsTheReminderWhileChangesAreMissing(t *testing.T) {
 	w := newWorld(t)
 	lost := w.leaveBehind()
 	ends := func(repeat bool) bool {
-		recorder := &mergeRecorder{Cluster: w.node.Service.Cluster}
-		w.node.Service.Cluster = recorder
+		recorder := &mergeRecorder{Cluster: w.node.Service.Controls.Cluster}
+		w.node.Service.Controls.Cluster = recorder
 		_, err := w.tryMerge(lost.save(),
 			ceremony.MergeSnapshotRequest{Unsigned: true, Yes: true, RepeatRevocations: repeat})
 		w.must(err)

@@ -7,27 +7,29 @@ import (
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/merge"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // forkedRejoin merges two states of one epoch.
 type forkedRejoin struct {
-	gate.Cluster
+	service.Cluster
 	first, second *catalog.View
 	covered       bool
 }
 
-func (f forkedRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, merge gate.Merge, _ gate.Remind,
+func (f forkedRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, do merge.Func, _ merge.Remind,
 	_ gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
-	one, err := merge(f.first, &ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: true}, true,
-		gate.Siblings{Behind: []*catalog.View{f.second}})
+	one, err := do(f.first, &ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: true}, true,
+		merge.Siblings{Behind: []*catalog.View{f.second}})
 	if err != nil {
 		return nil, 0, err
 	}
-	two, err := merge(f.second, &ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: !f.covered}, true,
-		gate.Siblings{Ahead: []*catalog.View{f.first}, Covered: f.covered})
+	two, err := do(f.second, &ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: !f.covered}, true,
+		merge.Siblings{Ahead: []*catalog.View{f.first}, Covered: f.covered})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -37,7 +39,7 @@ func (f forkedRejoin) Rejoin(_ context.Context, _ *ceremony.RejoinSiteRequest, m
 // rejoinBoth reports whether a state has to be kept.
 func (w *world) rejoinBoth(first, second *world, covered bool) (kept bool) {
 	w.Advance(time.Duration(max(first.Now(), second.Now(), w.Now())-w.Now())*time.Millisecond + time.Second)
-	w.node.Service.Cluster = forkedRejoin{w.node.Service.Cluster, first.node.Catalog.View(),
+	w.node.Service.Controls.Cluster = forkedRejoin{w.node.Service.Controls.Cluster, first.node.Catalog.View(),
 		second.node.Catalog.View(), covered}
 	a := w.do(kms.OpRejoinSite, st.ValidRequests[kms.OpRejoinSite].Request(&st.Subject{})).(*ceremony.RejoinSiteAnswer)
 	return a.Merges[0].Incomplete || a.Merges[1].Incomplete

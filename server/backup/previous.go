@@ -135,7 +135,7 @@ func (k *Keeper) previousStates() (all []ceremony.PreviousState, err error) {
 	return all, err
 }
 
-// OpenPrevious implements gate.Cluster. If the file is missing and its name refers to another node, the error is
+// OpenPrevious implements service.Cluster. If the file is missing and its name refers to another node, the error is
 // CodeUnavailable, so that the client tries the next node.
 func (k *Keeper) OpenPrevious(file string) (*ceremony.SnapshotAnswer, error) {
 	name, ok := archive.ParsePreviousName(file)

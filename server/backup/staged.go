@@ -252,7 +252,7 @@ func sharesError(err error, m *archive.Manifest) error {
 	return kms.AsError(err)
 }
 
-// ReadStaged implements gate.Cluster.
+// ReadStaged implements service.Cluster.
 func (k *Keeper) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 	read func(*catalog.View) (keep bool, err error)) (uint64, error) {
 	which := &ceremony.RestoreSnapshotRequest{Stage: q.Stage, Parts: q.Parts, Proof: q.Proof, KeyShares: q.KeyShares}

@@ -10,11 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/merge"
 )
 
 // Rejoin brings back a site that was left behind. Collected shares stay until the site is wholly back, so that the
 // command can be repeated. They also allow a dry run.
-func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, remind gate.Remind,
+func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, do merge.Func, remind merge.Remind,
 	approve gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
 	shares, spend, err := n.redeemTicket(ctx, q.KeyShares, ceremony.RejoinTerms(q.Site, q.GiveUp, q.DryRun))
 	if q.DryRun && kms.CodeOf(err) == kms.CodeConflict {
@@ -26,7 +27,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 	}
 	redeemed := *q
 	redeemed.KeyShares = shares
-	a, err := n.Rejoins.Rejoin(ctx, &redeemed, merge, remind, approve)
+	a, err := n.Rejoins.Rejoin(ctx, &redeemed, do, remind, approve)
 	if err != nil {
 		return nil, 0, kmserr.From(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/merge"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -129,7 +129,7 @@ func (r *run) proveShares() error {
 
 // mergeState merges a state, and says what remains of it. Revocations are repeated only the first time, because the
 // operator may have undone them since.
-func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *state, beside gate.Siblings,
+func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *state, beside merge.Siblings,
 	commit bool) (problem string, err error) {
 	v := r.FSM.View()
 	q := &ceremony.MergeSnapshotRequest{Yes: commit, DryRun: !commit,
@@ -155,7 +155,7 @@ func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *s
 }
 
 // noteStrangers adds the nodes that only the old site knows. One of them may have its furthest log.
-func (r *run) noteStrangers(ctx context.Context, s *state, beside gate.Siblings, commit bool) error {
+func (r *run) noteStrangers(ctx context.Context, s *state, beside merge.Siblings, commit bool) error {
 	v := r.FSM.View()
 	for name, there := range membership.All(s.view.State()) {
 		if slices.ContainsFunc(beside.Ahead, func(other *catalog.View) bool {
@@ -194,7 +194,7 @@ func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 		return nil
 	}
 	return r.read(ctx, s, func(from *catalog.View) error {
-		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true}, false, gate.Siblings{})
+		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true}, false, merge.Siblings{})
 		if err == nil {
 			if s.record.Compared { // A difference without an item is a change that was undone here.
 				m.Open = slices.DeleteFunc(m.Open, func(item ceremony.OpenItem) bool { return item.ID == "" })

@@ -28,6 +28,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/merge"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -68,7 +69,7 @@ type Node struct {
 }
 
 // Rejoin carries out the request. Unless the request agrees to everything, it first makes a dry run.
-func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, remind gate.Remind,
+func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, do merge.Func, remind merge.Remind,
 	approve gate.Approve) (*ceremony.RejoinSiteAnswer, error) {
 	states, err := n.survey(ctx, q.Site)
 	if err != nil {
@@ -80,7 +81,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 				"or recovery.", name, sitename.At(q.Site))
 		}
 	}
-	r := &run{Node: n, request: q, merge: merge, remind: remind, approve: approve, states: states,
+	r := &run{Node: n, request: q, merge: do, remind: remind, approve: approve, states: states,
 		loaded: map[string]*loaded{}}
 	for _, s := range states {
 		s.uncompared = isMergedWhole(s.record) && !s.record.Compared && (s.offer != nil || r.givesUp(s)) &&
@@ -112,8 +113,8 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 type run struct {
 	*Node
 	request *ceremony.RejoinSiteRequest
-	merge   gate.Merge
-	remind  gate.Remind
+	merge   merge.Func
+	remind  merge.Remind
 	states  []*state
 	loaded  map[string]*loaded // the states that were fetched, by node id
 

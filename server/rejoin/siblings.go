@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/merge"
 )
 
 func (r *run) known() []*state { return slices.Concat(r.states, r.elsewhere) }
@@ -58,7 +58,7 @@ func (s *state) follows(f membership.Former) bool {
 
 // siblings relates s to the other states of its epoch, given the outcomes of the states before it. awaited is the first
 // of those that is not merged whole, or nil.
-func (r *run) siblings(v *fsm.View, s *state, before []outcome) (beside gate.Siblings, awaited *state) {
+func (r *run) siblings(v *fsm.View, s *state, before []outcome) (beside merge.Siblings, awaited *state) {
 	var ahead, read []membership.Reach
 	precedes := func(f membership.Former) bool { return isComplete(v, f) && s.follows(f) }
 	for _, f := range membership.MergedStates(v) {

@@ -12,7 +12,6 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/keystore"
@@ -47,59 +46,12 @@ type Node interface {
 	Seen(v *fsm.View) fsm.Clock
 }
 
-// Cluster is the interface through which operations inspect and manage the cluster. Errors are *kms.Error.
+// Cluster tells every operation about the other nodes. Its controls belong to packages operator and merge. Errors are
+// *kms.Error.
 type Cluster interface {
 	Members(ctx context.Context) ([]kms.Member, error)
-	// AllowMember lets the named node join the cluster, and RemoveMember removes it. AdmitCertificateKey is like
-	// AllowMember, but also readmits the certificate key of a removed node, given by its fingerprint. Each returns the
-	// log index at which the change was applied.
-	AllowMember(ctx context.Context, name string) (index uint64, err error)
-	AdmitCertificateKey(ctx context.Context, name, key string) (index uint64, err error)
-	RemoveMember(ctx context.Context, name string) (index uint64, err error)
-	// SetVote grants or removes a member's vote, and returns the index at which the change was applied.
-	SetVote(ctx context.Context, name string, vote bool) (index uint64, err error)
-	// TransferLeadership transfers leadership to the named member, or to the most suitable other member if name is "".
-	// It returns the new leader.
-	TransferLeadership(ctx context.Context, name string) (leader string, err error)
 	// Sites describes the sites as the leader sees them, or as this node does if no leader responds.
 	Sites(ctx context.Context) *kms.SitesAnswer
-	// SetSiteBound sets the revocation bound of a site, or removes it if bound is 0. Switchover records that the votes
-	// belong to a site, and the leader then moves them. Both return the index at which the change was applied.
-	SetSiteBound(ctx context.Context, site string, bound time.Duration) (index uint64, err error)
-	Switchover(ctx context.Context, site string) (index uint64, err error)
-	// Level reports the cluster's format level and the progress of an upgrade between releases.
-	Level(ctx context.Context) *kms.LevelAnswer
-	// TakeLevel moves the cluster to the newest format level that every member supports. HoldLevel stops or resumes
-	// doing so automatically. Both return an index at which the change is in effect.
-	TakeLevel(ctx context.Context) (index uint64, err error)
-	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
-	// SaveSnapshot returns a backup of this node's current state, in a form that the client with this User-Agent keeps.
-	SaveSnapshot(ctx context.Context, userAgent string) (*ceremony.SnapshotAnswer, error)
-	// OpenPrevious returns the backup with the given file name, which this node saved before a restore. It also takes
-	// the name of a state that a rejoin has set aside.
-	OpenPrevious(ctx context.Context, file string) (*ceremony.SnapshotAnswer, error)
-	// ReadStaged uses a backup's key shares to decrypt the backup that StageSnapshot uploaded. It passes the contents
-	// to the function read. Afterwards it discards the upload, unless that function asks to keep it.
-	ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
-		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
-	// AfterMerge asks for a backup after any merge. If the merge was complete, retention may remove its source.
-	AfterMerge(ctx context.Context, from *fsm.View, complete bool)
-	// NoteMerged records that all of a data directory was merged. The proof is that of the directory's backup.
-	NoteMerged(ctx context.Context, proof []byte) error
-	// MergedUpTo returns the highest index of a state of the epoch that was left behind and merged whole, or 0.
-	MergedUpTo(epoch uint64) uint64
-	// Rejoin reads the states that were left behind at a site, passes them to merge, and lets their nodes join.
-	Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge Merge, remind Remind, approve Approve) (
-		answer *ceremony.RejoinSiteAnswer, index uint64, err error)
-	// StageSnapshot uploads one part of a backup to the cluster. RestoreSnapshot replaces the cluster's state with the
-	// uploaded backup.
-	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)
-	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve Approve) (
-		answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
-	// Copies reports the age of the oldest copies of records that this node keeps.
-	Copies() ceremony.Copies
-	// Ancestor describes the metadata that is kept for a rejoin, or returns nil if there is none.
-	Ancestor() *ceremony.AncestorState
 	// LeftBehindUntil returns the time in ms until which nodes that a failover or recovery left behind may have served.
 	LeftBehindUntil(v *fsm.View) int64
 	// Absent returns, by name, the time in ms until which nodes may serve without contact: the members that are out of
@@ -108,28 +60,10 @@ type Cluster interface {
 	// Ask sends a question to the other members, which handle it with Gate.Answer. It returns the responses that
 	// arrived within a second, and the number of members that did not respond.
 	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)
-	// Seal seals this node, or all nodes if cluster is true. It returns after this node's catalog has been wiped.
-	Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error)
 }
 
 // Approve is Request.UseApproval of the request that asks for an action.
 type Approve func(ctx context.Context, effects ...string) error
-
-// Merge merges a state that was left behind into the cluster's. Of the request, only the options count.
-// If record is true, it stores the changes that it does not apply as open items.
-type Merge func(from *catalog.View, q *ceremony.MergeSnapshotRequest, record bool, beside Siblings) (
-	*ceremony.MergeSnapshotAnswer, error)
-
-// Remind opens an item for the former state with the given ID, or closes that item if how is empty. It returns the item
-// if that is open afterwards.
-type Remind func(ctx context.Context, id, node, how string) ([]ceremony.OpenItem, error)
-
-// Siblings relates a state that a rejoin merges to the other states of its epoch.
-type Siblings struct {
-	Ahead, Behind []*catalog.View // the states that are merged and take precedence, and the others
-	Covered       bool            // the state may be an earlier one of a merged log
-	Unread        bool            // a state that belongs in Ahead cannot be read
-}
 
 // Trail is this node's part of the audit trail.
 type Trail interface {

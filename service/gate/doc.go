@@ -1,5 +1,5 @@
 // Package gate is the pipeline that authenticates, authorizes and audits every operation. The only way to reach a key
-// is through Gate.Do. The package knows no operation by name. Packages keys, crypto, iam and operator each define their
+// is through Gate.Do. The package knows no operation by name. The packages beside it define their
 // own operations (see Handler and Option), and package service assembles them. An API with rules of its own
 // supplies them with each call; see Dialect.
 //
@@ -46,8 +46,8 @@
 // Work that no caller requested, such as scheduled rotations and deletions or the writing of usage records, goes
 // through Background and Commit. Like a request, such work reads one view that records, and has its own audit record.
 //
-// The gate does not promise informative errors to callers that cannot be authenticated. It also does not limit the
-// number of concurrent requests; the doors do.
+// The gate does not promise informative errors to callers that cannot be authenticated. It queues only expensive work;
+// ARCHITECTURE.md lists every place where a request waits.
 //
 // The most important invariant is that all inputs of a decision are read from a single view, and that the gate checks
 // that this view is recent enough. For a change, the transaction's guards are that check. For a cryptographic

@@ -40,9 +40,10 @@ const (
 )
 
 // Bind registers the handlers for merges, rejoins and open items.
-func Bind(t *gate.Table) {
-	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.Recovers, gate.AuditResponse(auditResponse))
-	t.Handlers[kms.OpRejoinSite] = gate.Admin(nil, rejoinSite, gate.AuditResponse(auditRejoin))
+func Bind(t *gate.Table, cluster Cluster) {
+	c := controls{cluster}
+	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, c.mergeSnapshot, gate.Recovers, gate.AuditResponse(auditResponse))
+	t.Handlers[kms.OpRejoinSite] = gate.Admin(nil, c.rejoinSite, gate.AuditResponse(auditRejoin))
 	t.Handlers[kms.OpListOpenItems] = gate.Read(nil, listItems)
 	t.Handlers[kms.OpAcceptOpenItems] = gate.Admin(nil, acceptItems, gate.AuditResponse(auditClosed))
 	t.Handlers[kms.OpDismissOpenItems] = gate.Admin(nil, dismissItems, gate.AuditResponse(auditClosed))
@@ -56,10 +57,12 @@ func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pai
 	}
 }
 
-func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest) (any, uint64, error) {
+func (c controls) mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest) (
+	any, uint64, error) {
 	var answer *ceremony.MergeSnapshotAnswer
-	index, err := r.Cluster.ReadStaged(ctx, q, func(from *catalog.View) (keep bool, err error) {
-		m := &merger{request: r, backup: from, rejoining: q.RepeatRevocations, recording: q.RepeatRevocations}
+	index, err := c.cluster.ReadStaged(ctx, q, func(from *catalog.View) (keep bool, err error) {
+		m := &merger{controls: c, request: r, backup: from, rejoining: q.RepeatRevocations,
+			recording: q.RepeatRevocations}
 		if answer, err = m.run(ctx, q); err != nil {
 			return false, err
 		}
@@ -67,7 +70,7 @@ func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapsh
 		return !answer.Merged && !q.DryRun, nil
 	})
 	if err == nil {
-		err = noteMerged(ctx, r, q, answer)
+		err = c.noteMerged(ctx, r, q, answer)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -77,6 +80,7 @@ func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapsh
 
 // merger holds the state of one merge.
 type merger struct {
+	controls
 	request  *gate.Request
 	backup   *catalog.View // the decrypted backup
 	selected selection
@@ -89,7 +93,7 @@ type merger struct {
 	found     sync.Map // the references of this merge's open items
 
 	dryRun bool // if so, the states that are ahead may not be merged yet either
-	beside gate.Siblings
+	beside Siblings
 
 	conditionsOnce       sync.Once
 	conditions, refusing string // see conditionTexts
@@ -219,7 +223,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 		return nil, errUnfinished(err)
 	}
 	complete := m.selected.selectsAll() && !done.Incomplete && done.Unreadable == 0
-	m.request.Cluster.AfterMerge(ctx, m.backup.State(), complete)
+	m.cluster.AfterMerge(ctx, m.backup.State(), complete)
 	done.Merged = true
 	return done.response(), nil
 }
@@ -256,7 +260,7 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	if err := m.checkLevel(r.View); err != nil {
 		return nil, err
 	}
-	m.mergedUpTo = m.request.Cluster.MergedUpTo(m.backup.Epoch())
+	m.mergedUpTo = m.cluster.MergedUpTo(m.backup.Epoch())
 	if m.selected, err = m.selectNamed(q); err != nil {
 		return nil, err
 	}

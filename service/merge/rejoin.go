@@ -14,11 +14,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequest) (any, uint64, error) {
-	answer, index, err := r.Cluster.Rejoin(ctx, q,
+func (c controls) rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequest) (any, uint64, error) {
+	answer, index, err := c.cluster.Rejoin(ctx, q,
 		func(from *catalog.View, how *ceremony.MergeSnapshotRequest, record bool,
-			beside gate.Siblings) (*ceremony.MergeSnapshotAnswer, error) {
-			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations, recording: record, beside: beside,
+			beside Siblings) (*ceremony.MergeSnapshotAnswer, error) {
+			m := &merger{controls: c, request: r, backup: from, rejoining: how.RepeatRevocations,
+				recording: record, beside: beside,
 				dryRun: how.DryRun}
 			return m.run(ctx, how)
 		}, remindFor(r), r.UseApproval)
@@ -28,8 +29,8 @@ func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequ
 	return answer, index, nil
 }
 
-// remindFor returns a gate.Remind that acts for the caller. A dismissed item stays closed.
-func remindFor(caller *gate.Request) gate.Remind {
+// remindFor returns a Remind that acts for the caller. A dismissed item stays closed.
+func remindFor(caller *gate.Request) Remind {
 	return func(ctx context.Context, id, node, how string) (open []ceremony.OpenItem, _ error) {
 		r, err := caller.BackgroundForCaller(ctx)
 		if err != nil {
@@ -74,13 +75,13 @@ func auditRejoin(_ *gate.Request, a *ceremony.RejoinSiteAnswer) []audit.Pair {
 }
 
 // noteMerged tells the cluster of a merge that left nothing in a data directory, which ends the reminders of it.
-func noteMerged(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest,
+func (c controls) noteMerged(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest,
 	a *ceremony.MergeSnapshotAnswer) error {
 	if !q.Unsigned || len(q.Keys)+len(q.Secrets) > 0 || !a.Merged || a.Incomplete || a.Unreadable > 0 ||
 		!q.RepeatRevocations && slices.ContainsFunc(a.Open, func(i ceremony.OpenItem) bool { return i.ID == "" }) {
 		return nil
 	}
-	if err := r.Cluster.NoteMerged(ctx, q.Proof); err != nil {
+	if err := c.cluster.NoteMerged(ctx, q.Proof); err != nil {
 		return errUnfinished(err)
 	}
 	return nil

@@ -40,11 +40,12 @@ func parseDeletedKey(r *gate.Request, member, key string) (err error) {
 // copiesQuestion asks a member for the age of its oldest Raft log entries, snapshots and backups.
 type copiesQuestion struct{}
 
-func handleCopiesQuestion(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQuestion) (any, error) {
-	return s.Cluster.Copies(), nil
+func (c controls) handleCopiesQuestion(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQuestion) (
+	any, error) {
+	return c.cluster.Copies(), nil
 }
 
-func destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
+func (c controls) destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -59,12 +60,12 @@ func destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (a
 		}
 		keys = append(keys, found)
 	}
-	copies, nodes, err := askCopyAges(r)
+	copies, nodes, err := c.askCopyAges(r)
 	if err != nil {
 		return nil, err
 	}
 	answer := &ceremony.DestructionStatusAnswer{Keys: make([]ceremony.DeletedKey, len(keys)), Others: others, Nodes: nodes}
-	answer.Ancestor = r.Cluster.Ancestor()
+	answer.Ancestor = c.cluster.Ancestor()
 	brought := r.View.BroughtAt()
 	for i, k := range keys {
 		d := &answer.Keys[i]
@@ -119,12 +120,12 @@ func optionalTime(ms int64) *time.Time {
 }
 
 // askCopies returns the members, and the reports of those that respond.
-func askCopies(r *gate.Request) (copies []ceremony.Copies, members []kms.Member, err error) {
+func (c controls) askCopies(r *gate.Request) (copies []ceremony.Copies, members []kms.Member, err error) {
 	if members, err = r.Cluster.Members(r.Ctx); err != nil {
 		return nil, nil, err
 	}
 	own := make(chan ceremony.Copies, 1)
-	go func() { own <- r.Cluster.Copies() }() // The call runs in a goroutine, because a disk may hang.
+	go func() { own <- c.cluster.Copies() }() // The call runs in a goroutine, because a disk may hang.
 	take := func(c ceremony.Copies) bool { copies = append(copies, c); return true }
 	if _, err := gate.AskMembers(r, questionCopies, &copiesQuestion{}, take); err != nil {
 		return nil, nil, err
@@ -139,8 +140,8 @@ func askCopies(r *gate.Request) (copies []ceremony.Copies, members []kms.Member,
 
 // askCopyAges asks every node for the age of its oldest Raft log entries, snapshots and backups. The result copies has
 // only the nodes that could tell. For each other node, its entry in the result nodes gives the reason.
-func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
-	copies, members, err := askCopies(r)
+func (c controls) askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
+	copies, members, err := c.askCopies(r)
 	if err != nil {
 		return nil, nil, err
 	}

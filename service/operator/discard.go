@@ -46,7 +46,7 @@ func checkAllReadable(r *gate.Request) error {
 }
 
 // discardStatus returns nil if no rekey has discarded its old keyring.
-func discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err error) {
+func (c controls) discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err error) {
 	d := r.View.Discard()
 	if d.Term == 0 {
 		return nil, nil
@@ -56,7 +56,7 @@ func discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err error) {
 	if d.Pending() || d.Done {
 		return s, nil
 	}
-	copies, members, err := askCopies(r)
+	copies, members, err := c.askCopies(r)
 	for _, m := range members {
 		erased := func(c ceremony.Copies) bool {
 			// A rejoin may have set the node's files aside before they were rewritten.
@@ -86,14 +86,14 @@ func discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err error) {
 }
 
 // completeDiscard records that every member has erased the old keyring, so that a later outage does not undo that.
-func completeDiscard(ctx context.Context, s *gate.Gate) error {
+func (c controls) completeDiscard(ctx context.Context, s *gate.Gate) error {
 	r, err := s.Background(ctx)
 	if err != nil {
 		return err
 	}
 	defer r.Release()
 	asked := r.View.Discard()
-	if status, err := discardStatus(r); err != nil || status == nil || !status.Done {
+	if status, err := c.discardStatus(r); err != nil || status == nil || !status.Done {
 		return err
 	}
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {

@@ -37,10 +37,10 @@ const (
 	searchTimeout = 700 * time.Millisecond
 )
 
-func eventHandlers(all map[*kms.Operation]*gate.Handler) {
+func (c controls) eventHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, lookUp)
 	all[kms.OpLookupEvents].AddAlternate(gate.Read(nil, lookUpAsCloudTrail))
-	all[kms.OpDestructionStatus] = gate.Read(nil, destructionStatus)
+	all[kms.OpDestructionStatus] = gate.Read(nil, c.destructionStatus)
 }
 
 // parseFilter validates a filter field of a LookupEvents request and adds it to the audit record. Errors use the

@@ -13,7 +13,8 @@ import (
 )
 
 // Bind registers the operations on the cluster, its settings and its audit trail in t.
-func Bind(t *gate.Table) {
+func Bind(t *gate.Table, cluster Cluster) {
+	c := controls{cluster}
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
 		"Setting":      gate.StringParser(parseSettingName),
 		"SettingValue": gate.StringParser(parseSettingValue),
@@ -21,35 +22,35 @@ func Bind(t *gate.Table) {
 		"KeyShares":    parseKeyShares,
 		"DeletedKey":   gate.StringParser(parseDeletedKey),
 	})
-	bindClusterHandlers(t.Handlers)
+	c.bindClusterHandlers(t.Handlers)
 	bindSettingHandlers(t.Handlers)
-	bindSiteHandlers(t)
+	c.bindSiteHandlers(t)
 	bindAnchorHandlers(t.Handlers)
-	bindRekeyHandlers(t.Handlers)
+	c.bindRekeyHandlers(t.Handlers)
 	bindAutoUnsealHandlers(t.Handlers)
-	eventHandlers(t.Handlers)
+	c.eventHandlers(t.Handlers)
 	t.QuestionHandlers[questionKeys] = gate.NewQuestionHandler(handleKeysQuestion)
-	t.QuestionHandlers[questionCopies] = gate.NewQuestionHandler(handleCopiesQuestion)
+	t.QuestionHandlers[questionCopies] = gate.NewQuestionHandler(c.handleCopiesQuestion)
 	t.QuestionHandlers[questionStatus] = gate.NewQuestionHandler(handleStatusQuestion)
 	searches := peerSearches{gate.NewSearchTurns()}
 	t.QuestionHandlers[questionEvents] = gate.NewQuestionHandler(searches.handleEventsQuestion)
 }
 
-func bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
+func (c controls) bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpReadMembers] = gate.Admin(nil, readMembers, gate.WhileCutOff)
 	all[kms.OpGetClusterStatus] = gate.Admin(nil, clusterStatus, gate.WhileCutOff)
-	all[kms.OpAllowMember] = gate.Admin(nil, allowMember, onMember)
-	all[kms.OpRemoveMember] = gate.Admin(nil, removeMember, onMember)
-	all[kms.OpPromoteMember] = gate.Admin(nil, promoteMember, onMember)
-	all[kms.OpDemoteMember] = gate.Admin(nil, demoteMember, onMember)
-	all[kms.OpTransferLeadership] = gate.Admin(nil, transferLeadership, gate.AuditResponse(transferLeadershipAudit))
-	all[kms.OpGetLevel] = gate.Admin(nil, getLevel)
-	all[kms.OpTakeLevel] = gate.Admin(nil, takeLevel)
-	all[kms.OpHoldLevel] = gate.Admin(checkHoldLevel, holdLevel)
-	all[kms.OpSaveSnapshot] = gate.Admin(nil, saveSnapshot)
-	all[kms.OpStageSnapshot] = gate.Admin(nil, stageSnapshot)
-	all[kms.OpRestoreSnapshot] = gate.Admin(nil, restoreSnapshot, gate.Recovers, gate.AuditResponse(restoreAudit))
-	all[kms.OpSeal] = gate.Admin(nil, sealNodes, gate.Urgent, gate.AuditResponse(sealAudit))
+	all[kms.OpAllowMember] = gate.Admin(nil, c.allowMember, onMember)
+	all[kms.OpRemoveMember] = gate.Admin(nil, c.removeMember, onMember)
+	all[kms.OpPromoteMember] = gate.Admin(nil, c.promoteMember, onMember)
+	all[kms.OpDemoteMember] = gate.Admin(nil, c.demoteMember, onMember)
+	all[kms.OpTransferLeadership] = gate.Admin(nil, c.transferLeadership, gate.AuditResponse(transferLeadershipAudit))
+	all[kms.OpGetLevel] = gate.Admin(nil, c.getLevel)
+	all[kms.OpTakeLevel] = gate.Admin(nil, c.takeLevel)
+	all[kms.OpHoldLevel] = gate.Admin(checkHoldLevel, c.holdLevel)
+	all[kms.OpSaveSnapshot] = gate.Admin(nil, c.saveSnapshot)
+	all[kms.OpStageSnapshot] = gate.Admin(nil, c.stageSnapshot)
+	all[kms.OpRestoreSnapshot] = gate.Admin(nil, c.restoreSnapshot, gate.Recovers, gate.AuditResponse(restoreAudit))
+	all[kms.OpSeal] = gate.Admin(nil, c.sealNodes, gate.Urgent, gate.AuditResponse(sealAudit))
 }
 
 func sealAudit(_ *gate.Request, a *kms.SealAnswer) []audit.Pair {
@@ -82,41 +83,42 @@ func onMember(h *gate.Handler) {
 	}
 }
 
-func allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest) (any, uint64, error) {
+func (c controls) allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest) (any, uint64, error) {
 	if q.Key != "" {
-		index, err := r.Cluster.AdmitCertificateKey(ctx, q.Name, q.Key)
+		index, err := c.cluster.AdmitCertificateKey(ctx, q.Name, q.Key)
 		return &kms.Empty{}, index, err
 	}
-	index, err := r.Cluster.AllowMember(ctx, q.Name)
+	index, err := c.cluster.AllowMember(ctx, q.Name)
 	return &kms.Empty{}, index, err
 }
 
-func removeMember(ctx context.Context, r *gate.Request, q *kms.RemoveMemberRequest) (any, uint64, error) {
-	index, err := r.Cluster.RemoveMember(ctx, q.Name)
+func (c controls) removeMember(ctx context.Context, r *gate.Request, q *kms.RemoveMemberRequest) (any, uint64, error) {
+	index, err := c.cluster.RemoveMember(ctx, q.Name)
 	return &kms.Empty{}, index, err
 }
 
-func promoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (any, uint64, error) {
-	return setVote(ctx, r, q.Name, true)
+func (c controls) promoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (any, uint64, error) {
+	return c.setVote(ctx, r, q.Name, true)
 }
 
-func demoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (any, uint64, error) {
-	return setVote(ctx, r, q.Name, false)
+func (c controls) demoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (any, uint64, error) {
+	return c.setVote(ctx, r, q.Name, false)
 }
 
-func setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any, uint64, error) {
+func (c controls) setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any, uint64, error) {
 	if err := r.View.RequireLevel(level.Votes); err != nil {
 		return nil, 0, err
 	}
-	index, err := r.Cluster.SetVote(ctx, name, vote)
+	index, err := c.cluster.SetVote(ctx, name, vote)
 	return &kms.Empty{}, index, err
 }
 
-func transferLeadership(ctx context.Context, r *gate.Request, q *kms.TransferLeadershipRequest) (any, uint64, error) {
+func (c controls) transferLeadership(ctx context.Context, r *gate.Request, q *kms.TransferLeadershipRequest) (
+	any, uint64, error) {
 	if err := r.View.RequireLevel(level.Votes); err != nil {
 		return nil, 0, err
 	}
-	leader, err := r.Cluster.TransferLeadership(ctx, q.Name)
+	leader, err := c.cluster.TransferLeadership(ctx, q.Name)
 	return &kms.TransferLeadershipAnswer{LeaderName: leader}, 0, err
 }
 
@@ -124,16 +126,16 @@ func transferLeadershipAudit(_ *gate.Request, a *kms.TransferLeadershipAnswer) [
 	return audit.Texts("leaderName", a.LeaderName)
 }
 
-func getLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
-	return r.Cluster.Level(ctx), 0, nil
+func (c controls) getLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	return c.cluster.Level(ctx), 0, nil
 }
 
-func takeLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
-	index, err := r.Cluster.TakeLevel(ctx)
+func (c controls) takeLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	index, err := c.cluster.TakeLevel(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
-	return r.Cluster.Level(ctx), index, nil
+	return c.cluster.Level(ctx), index, nil
 }
 
 func checkHoldLevel(r *gate.Request, q *kms.HoldLevelRequest) error {
@@ -141,16 +143,16 @@ func checkHoldLevel(r *gate.Request, q *kms.HoldLevelRequest) error {
 	return nil
 }
 
-func holdLevel(ctx context.Context, r *gate.Request, q *kms.HoldLevelRequest) (any, uint64, error) {
-	index, err := r.Cluster.HoldLevel(ctx, !q.Off)
+func (c controls) holdLevel(ctx context.Context, r *gate.Request, q *kms.HoldLevelRequest) (any, uint64, error) {
+	index, err := c.cluster.HoldLevel(ctx, !q.Off)
 	if err != nil {
 		return nil, 0, err
 	}
-	return r.Cluster.Level(ctx), index, nil
+	return c.cluster.Level(ctx), index, nil
 }
 
-func sealNodes(ctx context.Context, r *gate.Request, q *kms.SealRequest) (any, uint64, error) {
-	answer, err := r.Cluster.Seal(ctx, q.Cluster)
+func (c controls) sealNodes(ctx context.Context, r *gate.Request, q *kms.SealRequest) (any, uint64, error) {
+	answer, err := c.cluster.Seal(ctx, q.Cluster)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -43,12 +43,12 @@ const (
 	provenReserveBytes = 128
 )
 
-func bindRekeyHandlers(all map[*kms.Operation]*gate.Handler) {
+func (c controls) bindRekeyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpRekey] = gate.Write(checkRekey, rekey, replayRekey, gate.Fresh,
 		gate.AuditResponse(func(_ *gate.Request, a *ceremony.RekeyAnswer) []audit.Pair {
 			return audit.Texts("rekeyId", a.RekeyID)
 		}))
-	all[kms.OpRekeyStatus] = gate.Read(nil, rekeyStatus)
+	all[kms.OpRekeyStatus] = gate.Read(nil, c.rekeyStatus)
 	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(proveSharesAudit))
 	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayedRekeyRecord, finishedRekeyAnswer),
 		gate.Fresh, gate.AuditResponse(finishRekeyAudit))
@@ -247,7 +247,7 @@ func readRekey(v *catalog.View) (*kms.Rekey, seal.Config, error) {
 	return pending, next, err
 }
 
-func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
+func (c controls) rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -255,7 +255,7 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if answer.Discard, err = discardStatus(r); err != nil {
+	if answer.Discard, err = c.discardStatus(r); err != nil {
 		return nil, err
 	}
 	// An earlier success must not pass for the result of a later rekey.

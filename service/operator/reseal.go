@@ -32,13 +32,13 @@ const (
 
 // Reseal re-encrypts the records that still use the keys from before a rekey. Once no record needs those keys, it
 // removes them from the keyring. The leader calls Reseal periodically.
-func Reseal(ctx context.Context, s *gate.Gate) error {
+func Reseal(ctx context.Context, s *gate.Gate, cluster Cluster) error {
 	v := s.Catalog.View()
 	if v == nil {
 		return nil
 	}
 	if d := v.Discard(); d.Dropped != 0 && !d.Done {
-		if err := completeDiscard(ctx, s); err != nil {
+		if err := (controls{cluster}).completeDiscard(ctx, s); err != nil {
 			return err
 		}
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func bindSiteHandlers(t *gate.Table) {
+func (c controls) bindSiteHandlers(t *gate.Table) {
 	t.Parsers["SiteBound"] = gate.StringParser(parseSiteBound)
 	t.Handlers[kms.OpListSites] = gate.Admin(nil, listSites, gate.WhileCutOff)
-	t.Handlers[kms.OpSetSiteBound] = gate.Admin(nil, setSiteBound)
-	t.Handlers[kms.OpSwitchoverSite] = gate.Admin(nil, switchoverSite)
+	t.Handlers[kms.OpSetSiteBound] = gate.Admin(nil, c.setSiteBound)
+	t.Handlers[kms.OpSwitchoverSite] = gate.Admin(nil, c.switchoverSite)
 }
 
 func parseSiteBound(r *gate.Request, member, value string) error {
@@ -25,21 +25,22 @@ func listSites(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64,
 	return r.Cluster.Sites(ctx), 0, nil
 }
 
-func setSiteBound(ctx context.Context, r *gate.Request, q *kms.SetSiteBoundRequest) (any, uint64, error) {
+func (c controls) setSiteBound(ctx context.Context, r *gate.Request, q *kms.SetSiteBoundRequest) (any, uint64, error) {
 	bound, err := kms.ParseSiteBound(q.Bound)
 	if err != nil {
 		return nil, 0, err
 	}
-	return changeSites(ctx, r, func() (uint64, error) { return r.Cluster.SetSiteBound(ctx, q.Site, bound) })
+	return changeSites(ctx, r, func() (uint64, error) { return c.cluster.SetSiteBound(ctx, q.Site, bound) })
 }
 
-func switchoverSite(ctx context.Context, r *gate.Request, q *kms.SwitchoverSiteRequest) (any, uint64, error) {
+func (c controls) switchoverSite(ctx context.Context, r *gate.Request, q *kms.SwitchoverSiteRequest) (
+	any, uint64, error) {
 	r.NoteTrue("yes", q.Yes)
 	return changeSites(ctx, r, func() (uint64, error) {
 		if err := checkVotersRemain(ctx, r, q); err != nil {
 			return 0, err
 		}
-		return r.Cluster.Switchover(ctx, q.Site)
+		return c.cluster.Switchover(ctx, q.Site)
 	})
 }
 

@@ -9,32 +9,35 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func saveSnapshot(ctx context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (any, uint64, error) {
+func (c controls) saveSnapshot(ctx context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (
+	any, uint64, error) {
 	if q.PreviousState == "" {
-		answer, err := r.Cluster.SaveSnapshot(ctx, r.Call.UserAgent)
+		answer, err := c.cluster.SaveSnapshot(ctx, r.Call.UserAgent)
 		if err != nil {
 			return nil, 0, err
 		}
 		return answer, 0, nil
 	}
-	answer, err := r.Cluster.OpenPrevious(ctx, q.PreviousState)
+	answer, err := c.cluster.OpenPrevious(ctx, q.PreviousState)
 	if err != nil {
 		return nil, 0, err
 	}
 	return answer, 0, nil
 }
 
-func stageSnapshot(ctx context.Context, r *gate.Request, q *ceremony.StageSnapshotRequest) (any, uint64, error) {
+func (c controls) stageSnapshot(ctx context.Context, r *gate.Request, q *ceremony.StageSnapshotRequest) (
+	any, uint64, error) {
 	if q.Size == 0 && r.Call.WaitedForMemory {
 		q.Drill = true // The client does not say whether it is one, and earlier releases refused this part anyway.
 	}
 
-	index, err := r.Cluster.StageSnapshot(ctx, q)
+	index, err := c.cluster.StageSnapshot(ctx, q)
 	return &kms.Empty{}, index, err
 }
 
-func restoreSnapshot(ctx context.Context, r *gate.Request, q *ceremony.RestoreSnapshotRequest) (any, uint64, error) {
-	answer, index, err := r.Cluster.RestoreSnapshot(ctx, q, r.UseApproval)
+func (c controls) restoreSnapshot(ctx context.Context, r *gate.Request, q *ceremony.RestoreSnapshotRequest) (
+	any, uint64, error) {
+	answer, index, err := c.cluster.RestoreSnapshot(ctx, q, r.UseApproval)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	merging "github.com/lockstep-kms/lockstep/service/merge"
 )
 
 // gateNode implements gate.Node on top of the in-memory log.
@@ -112,10 +113,8 @@ func (r gateNode) Due(t int64) bool {
 	return t <= r.Clock()
 }
 
-// fakeCluster implements gate.Cluster from the point of view of one test node.
+// fakeCluster implements gate.Cluster and service.Cluster from the point of view of one test node.
 type fakeCluster struct{ *Node }
-
-var _ gate.Cluster = fakeCluster{}
 
 // Members implements gate.Cluster.
 func (m fakeCluster) Members(context.Context) ([]kms.Member, error) {
@@ -136,69 +135,69 @@ func (m fakeCluster) Members(context.Context) ([]kms.Member, error) {
 	return all, nil
 }
 
-// AllowMember implements gate.Cluster.
+// AllowMember implements service.Cluster.
 func (m fakeCluster) AllowMember(context.Context, string) (uint64, error) {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return m.cluster.State().Index(), nil
 }
 
-// AdmitCertificateKey implements gate.Cluster.
+// AdmitCertificateKey implements service.Cluster.
 func (m fakeCluster) AdmitCertificateKey(ctx context.Context, name, _ string) (uint64, error) {
 	return m.AllowMember(ctx, name)
 }
 
-// RemoveMember implements gate.Cluster.
+// RemoveMember implements service.Cluster.
 func (m fakeCluster) RemoveMember(context.Context, string) (uint64, error) {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return m.cluster.State().Index(), nil
 }
 
-// SetVote implements gate.Cluster.
+// SetVote implements service.Cluster.
 func (m fakeCluster) SetVote(ctx context.Context, name string, _ bool) (uint64, error) {
 	return m.AllowMember(ctx, name)
 }
 
-// TransferLeadership implements gate.Cluster.
+// TransferLeadership implements service.Cluster.
 func (m fakeCluster) TransferLeadership(_ context.Context, name string) (string, error) {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return name, nil
 }
 
-// Level implements gate.Cluster.
+// Level implements service.Cluster.
 func (m fakeCluster) Level(context.Context) *kms.LevelAnswer {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return &kms.LevelAnswer{Taken: m.cluster.State().Level()}
 }
 
-// TakeLevel implements gate.Cluster.
+// TakeLevel implements service.Cluster.
 func (m fakeCluster) TakeLevel(ctx context.Context) (uint64, error) { return m.AllowMember(ctx, "") }
 
-// HoldLevel implements gate.Cluster.
+// HoldLevel implements service.Cluster.
 func (m fakeCluster) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 	return m.AllowMember(ctx, "")
 }
 
-// SaveSnapshot implements gate.Cluster.
+// SaveSnapshot implements service.Cluster.
 func (m fakeCluster) SaveSnapshot(context.Context, string) (*ceremony.SnapshotAnswer, error) {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}, nil
 }
 
-// OpenPrevious implements gate.Cluster.
+// OpenPrevious implements service.Cluster.
 func (m fakeCluster) OpenPrevious(ctx context.Context, _ string) (*ceremony.SnapshotAnswer, error) {
 	return m.SaveSnapshot(ctx, "")
 }
 
-// AfterMerge implements gate.Cluster.
+// AfterMerge implements service.Cluster.
 func (fakeCluster) AfterMerge(context.Context, *fsm.View, bool) {}
 
-// NoteMerged implements gate.Cluster.
+// NoteMerged implements service.Cluster.
 func (fakeCluster) NoteMerged(context.Context, []byte) error { return nil }
 
-// Ancestor implements gate.Cluster.
+// Ancestor implements service.Cluster.
 func (fakeCluster) Ancestor() *ceremony.AncestorState { return nil }
 
-// MergedUpTo implements gate.Cluster.
+// MergedUpTo implements service.Cluster.
 func (m fakeCluster) MergedUpTo(uint64) uint64 { return m.currentFaults().MergedUpTo }
 
 // LeftBehindUntil implements gate.Cluster.
@@ -210,15 +209,15 @@ func (m fakeCluster) Absent(context.Context, *catalog.View) (members, former map
 	return faults.AbsentMembers, faults.FormerMembers
 }
 
-// Rejoin implements gate.Cluster, for a site that has nothing to merge.
-func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge, _ gate.Remind,
+// Rejoin implements service.Cluster, for a site that has nothing to merge.
+func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ merging.Func, _ merging.Remind,
 	_ gate.Approve) (*ceremony.RejoinSiteAnswer, uint64, error) {
 	index, err := m.AllowMember(ctx, "")
 	return &ceremony.RejoinSiteAnswer{Site: q.Site, Done: true, Merges: []ceremony.MergeSnapshotAnswer{},
 		Joined: []string{"a1"}, Unfinished: []ceremony.Difference{}}, index, err
 }
 
-// ReadStaged implements gate.Cluster. Without Faults.ReadStaged, the backup is the node's own state.
+// ReadStaged implements service.Cluster. Without Faults.ReadStaged, the backup is the node's own state.
 func (m fakeCluster) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 	read func(*catalog.View) (bool, error)) (uint64, error) {
 	if instead := m.currentFaults().ReadStaged; instead != nil {
@@ -230,12 +229,12 @@ func (m fakeCluster) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRe
 	return m.AllowMember(ctx, "")
 }
 
-// StageSnapshot implements gate.Cluster.
+// StageSnapshot implements service.Cluster.
 func (m fakeCluster) StageSnapshot(ctx context.Context, _ *ceremony.StageSnapshotRequest) (uint64, error) {
 	return m.AllowMember(ctx, "")
 }
 
-// RestoreSnapshot implements gate.Cluster.
+// RestoreSnapshot implements service.Cluster.
 func (m fakeCluster) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve gate.Approve) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	if instead := m.currentFaults().Restore; instead != nil {
@@ -245,7 +244,7 @@ func (m fakeCluster) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSna
 	return &ceremony.RestoreSnapshotAnswer{}, index, err
 }
 
-// Copies implements gate.Cluster. A test node reports no copies unless Faults.Copies is set.
+// Copies implements service.Cluster. A test node reports no copies unless Faults.Copies is set.
 func (m fakeCluster) Copies() ceremony.Copies {
 	c := m.currentFaults().Copies
 	c.Node = m.Name
@@ -280,7 +279,7 @@ func (m fakeCluster) Ask(ctx context.Context, question []byte) (answers [][]byte
 	return answers, silent
 }
 
-// Seal implements gate.Cluster.
+// Seal implements service.Cluster.
 func (m fakeCluster) Seal(_ context.Context, cluster bool) (kms.SealAnswer, error) {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	m.cluster.mu.Lock()

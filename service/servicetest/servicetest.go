@@ -285,7 +285,7 @@ func (c *Cluster) Node(o Options) *Node {
 		Closing:         o.Closing,
 		KeyStores:       keystore.New(keystore.Config{Transport: &c.Proxy}),
 		ProviderSetting: o.ProviderSetting,
-	})
+	}, fakeCluster{n})
 	if !o.Sealed {
 		n.Unseal()
 	}

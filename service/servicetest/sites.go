@@ -29,12 +29,12 @@ func (m fakeCluster) Sites(context.Context) *kms.SitesAnswer {
 	return &kms.SitesAnswer{Sites: []kms.Site{}}
 }
 
-// SetSiteBound implements gate.Cluster.
+// SetSiteBound implements service.Cluster.
 func (m fakeCluster) SetSiteBound(ctx context.Context, site string, _ time.Duration) (uint64, error) {
 	return m.AllowMember(ctx, site)
 }
 
-// Switchover implements gate.Cluster.
+// Switchover implements service.Cluster.
 func (m fakeCluster) Switchover(ctx context.Context, site string) (uint64, error) {
 	return m.AllowMember(ctx, site)
 }
