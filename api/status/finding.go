@@ -31,7 +31,8 @@ type Kind struct {
 	// The next steps of doctor use these instead, if they are set.
 	plainText, plainAdvice string
 
-	topic *Kind // stands for this kind in rules; usually the kind itself
+	topic  *Kind    // stands for this kind in rules; usually the kind itself
+	values []string // see taking
 }
 
 // Kinds lists all kinds.
@@ -46,11 +47,17 @@ func kind(severity Severity, check, text, advice string) *Kind {
 
 // advising returns a kind that looks like k, but has a more specific cause.
 func (k *Kind) advising(advice string) *Kind {
-	return kind(k.Severity, k.Check, k.Text, advice).plainly(k.plainText, "")
+	other := kind(k.Severity, k.Check, k.Text, advice).plainly(k.plainText, "")
+	other.values = k.values
+	return other
 }
 
 // saying returns a kind with another text, which rules treat as k.
-func (k *Kind) saying(text string) *Kind { return kind(k.Severity, k.Check, text, k.Advice).like(k) }
+func (k *Kind) saying(text string) *Kind {
+	other := kind(k.Severity, k.Check, text, k.Advice).like(k)
+	other.values = k.values
+	return other
+}
 
 // as returns a kind that looks like k, but has the other's advice. Rules treat it as the other.
 func (k *Kind) as(other *Kind) *Kind { return k.advising(other.Advice).like(other) }
@@ -66,16 +73,21 @@ func (k *Kind) plainly(text, advice string) *Kind {
 	return k
 }
 
+// taking names the values of With, in order and separated by spaces. Every kind with several placeholders needs it, so
+// that rewording a message cannot swap them.
+func (k *Kind) taking(names string) *Kind {
+	k.values = strings.Fields(names)
+	return k
+}
+
 var placeholder = regexp.MustCompile(`\{\w+\}`)
 
-// Placeholders returns the names of the arguments, in the order of their first use in Text and Advice.
-func (k *Kind) Placeholders() (names []string) {
-	for _, name := range placeholder.FindAllString(k.Text+k.Advice, -1) {
-		if name = strings.Trim(name, "{}"); !slices.Contains(names, name) {
-			names = append(names, name)
-		}
+// Placeholders returns the names of the values that With takes.
+func (k *Kind) Placeholders() []string {
+	if k.values != nil {
+		return k.values
 	}
-	return names
+	return strings.Fields(strings.Trim(placeholder.FindString(k.Text+k.Advice), "{}"))
 }
 
 // Finding is an occurrence of a Kind.

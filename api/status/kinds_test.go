@@ -82,6 +82,27 @@ func declaredKinds(t *testing.T) map[string]*Kind {
 	return byName
 }
 
+func TestKindsNameEveryPlaceholder(t *testing.T) {
+	for name, k := range declaredKinds(t) {
+		var used []string
+		for _, p := range placeholder.FindAllString(k.Text+k.Advice, -1) {
+			used = append(used, strings.Trim(p, "{}"))
+		}
+		slices.Sort(used)
+		if used = slices.Compact(used); !slices.Equal(used, slices.Sorted(slices.Values(k.Placeholders()))) {
+			t.Errorf("%s takes %q, but its texts use %q", name, k.Placeholders(), used)
+		}
+	}
+}
+
+func TestRewordingAKindKeepsItsValues(t *testing.T) {
+	reworded := *auditSink
+	reworded.Text = "the audit sink {sink} of {node}"
+	if f := reworded.With("kms1", "syslog"); f.Text() != "the audit sink syslog of kms1" || f.Subject != "kms1" {
+		t.Errorf("got %q about %s", f.Text(), f.Subject)
+	}
+}
+
 func TestFindingsGetAnArgumentForEveryPlaceholder(t *testing.T) {
 	byName, calls := declaredKinds(t), 0
 	for _, dir := range []string{".", "../../cmd/lockstep", "../../cmd/lockstep/internal/statuscmd"} {

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// This file maps what nodes of any release send to kinds. No other file draws conclusions from a text.
+// This file maps what nodes of any release send to kinds.
 
 // warningKinds has every warning code of this release. Any other code comes from a newer node.
 var warningKinds = map[wire.WarningCode]*Kind{
