@@ -7,8 +7,6 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
-const firstReleaseWithClients = 8
-
 func TestReleased(t *testing.T) {
 	t.Parallel()
 	inEach(t, sdks, func(t *testing.T, language string) {
@@ -19,8 +17,6 @@ func TestReleased(t *testing.T) {
 		check(t, err)
 
 		now := strings.Split(strings.TrimSpace(string(out)), "\n")
-		for release := firstReleaseWithClients; release <= released.Last; release++ {
-			released.CheckPromisesOf(t, release, "sdk-"+language, now)
-		}
+		released.CheckPromises(t, "sdk-"+language, now)
 	})
 }
