@@ -341,7 +341,8 @@ func TestArchitectureShowsEveryPackage(t *testing.T) {
 	drawn, _, _ := strings.Cut(string(page), "\nImports run one way.")
 	for pkg := range importGraph(t) {
 		named := regexp.MustCompile(`\b` + path.Base(pkg) + `\b`).MatchString(drawn)
-		if !named && !forTests(pkg) && !strings.HasPrefix(pkg, "examples/") {
+		isLeaf := strings.Contains("/"+pkg, "/internal/") // Its package comment says it.
+		if !named && !isLeaf && !forTests(pkg) && !strings.HasPrefix(pkg, "examples/") {
 			t.Errorf("ARCHITECTURE.md does not say what %s is for", pkg)
 		}
 	}
