@@ -54,8 +54,8 @@ func CheckPromisesOf(t *testing.T, release int, name string, now []string) {
 	var broken []string
 	if _, err := os.Stat(path); err == nil || !records {
 		corrected := readLines(t, filepath.Join(dir, "corrected.txt"))
-		then := slices.DeleteFunc(readLines(t, path), func(line string) bool { return slices.Contains(corrected, line) })
-		broken = BrokenPromises(then, now)
+		isCorrected := func(line string) bool { return slices.Contains(corrected, line) }
+		broken = BrokenPromises(slices.DeleteFunc(readLines(t, path), isCorrected), now)
 	}
 	for _, promise := range broken {
 		t.Errorf("release %d promised that %s", release, promise)
