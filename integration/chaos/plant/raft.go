@@ -112,8 +112,8 @@ var raftBugs = ofConsensus([]Bug{
 		{inCluster + "/lease.go", "p.term != n.raft.CurrentTerm()", "!BUG && OLD"},
 	}},
 	{Name: "newcomer-never-votes", Test: Test{inCluster, "TestFormingGoesOn"}, edits: []edit{
-		in("wire.go", "if n.HasServer(n.id) {", "if BUG && !n.HasServer(n.id) && c.log.Index > formationEntry { "+
-			"return raft.ErrNotVoter }\nOLD"),
+		in("wire.go", "if n.HasServer(n.id) || n.LogLost() {",
+			"if BUG && !n.HasServer(n.id) && c.log.Index > formationEntry { return raft.ErrNotVoter }\nOLD"),
 	}},
 	{Name: "candidate-keeps-leader", Test: Test{inCluster, "TestFailedSuccessorVotesForAnother"}, edits: []edit{
 		off("candidate.go", "func (n *Node) ignoreFormerLeader(request any) {", ""),
@@ -217,7 +217,8 @@ var raftBugs = ofConsensus([]Bug{
 		in("pulse.go", "p.due.Store(id, next)", "if !BUG { OLD }"),
 	}},
 	{Name: "failover-without-gap", Rules: append(invariants(rafttest.OneLeader), forked...), edits: []edit{
-		in("failover.go", "term = max(term, n.CurrentTerm()) + recoveryTermGap + randomMark()%recoveryTermGap",
+		in("failover.go", "term = max(term, n.CurrentTerm(), n.Position().LastTerm) + recoveryTermGap + "+
+			"randomMark()%recoveryTermGap",
 			"if BUG { term = max(term, n.CurrentTerm()) + 1 } else { OLD }"),
 	}},
 	{Name: "recovery-without-gap", Test: Test{inCluster, "TestOldDirectoryBesideARecoveredNode"}, edits: []edit{
