@@ -56,10 +56,11 @@ func TestDoctor(t *testing.T) {
 		})
 		return f
 	}
-	follow := func(f diagnosis, check string) {
+	follow := func(f diagnosis, check string, step int) {
 		t.Helper()
 		for _, one := range f.Findings {
-			if advice := regexp.MustCompile(`'lockstep ([^']+)'`).FindStringSubmatch(one.Advice); one.Check == check {
+			if advice := regexp.MustCompile(`'lockstep ([^']+)'`).FindAllStringSubmatch(one.Advice, -1); one.Check == check {
+				advice := advice[step]
 				cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), strings.Fields(advice[1])...)
 				cmd.Env = environment(c)
 				cmd.Stdin = strings.NewReader(strings.Join(c.Shares, "\n"))
@@ -75,12 +76,14 @@ func TestDoctor(t *testing.T) {
 
 	n := c.Followers()[0]
 	check(t, c.Client().DemoteMember(background(t), &kms.MemberRequest{Name: n.Name}))
-	follow(until("that a vote is missing", "bearing", "no_vote"), "no_vote")
+	follow(until("that a vote is missing", "bearing", "no_vote"), "no_vote", 0)
 	until("nothing after a vote was given")
 
 	_, err := n.Client().Seal(background(t), &kms.SealRequest{})
 	check(t, err)
-	follow(until("that a node is sealed", "sealed"), "sealed")
+	sealed := until("that a node is sealed", "sealed")
+	follow(sealed, "sealed", 0) // Who sealed it?
+	follow(sealed, "sealed", 1)
 	until("nothing after unsealing")
 
 	check(t, n.Stop())

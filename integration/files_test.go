@@ -246,6 +246,10 @@ func TestEveryFileOfADataDirectoryIsListed(t *testing.T) {
 	says(t, c, true, "operator snapshot restore --yes --unseal "+saved)
 	n.WaitServing()
 	twoSnapshots(t, c, n)
+	c.Eventually(30*time.Second, "the schedule has written its marks", func(context.Context) error {
+		_, err := os.Stat(filepath.Join(n.DataDir(), "backup-marks"))
+		return err
+	})
 	says(t, c, true, "operator seal")
 	n.Stop()
 
