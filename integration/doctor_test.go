@@ -59,8 +59,8 @@ func TestDoctor(t *testing.T) {
 	follow := func(f diagnosis, check string, step int) {
 		t.Helper()
 		for _, one := range f.Findings {
-			if advice := regexp.MustCompile(`'lockstep ([^']+)'`).FindAllStringSubmatch(one.Advice, -1); one.Check == check {
-				advice := advice[step]
+			if one.Check == check {
+				advice := regexp.MustCompile(`'lockstep ([^']+)'`).FindAllStringSubmatch(one.Advice, -1)[step]
 				cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), strings.Fields(advice[1])...)
 				cmd.Env = environment(c)
 				cmd.Stdin = strings.NewReader(strings.Join(c.Shares, "\n"))
