@@ -25,6 +25,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/iam"
+	"github.com/lockstep-kms/lockstep/service/operator"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -114,7 +116,7 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 func (n *node) unfitReason() string { return cmp.Or(n.auditProblem(), n.partition.problem()) }
 
 // newService returns the service that carries out the operations of every door.
-func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing provider.Provider, watch gate.Watch) (
+func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing provider.Provider, watch operator.Watch) (
 	*service.Service, error) {
 	n, cfg := s.node, s.node.cfg
 	reach, err := n.issuerAddressRules()
@@ -136,34 +138,31 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 	closing, refuseQueued := context.WithCancel(context.Background())
 	s.refuseQueued = refuseQueued
 	return service.New(gate.Config{
-		Closing:         closing,
-		Catalog:         n.catalog,
-		Node:            gateNode{n.cluster, n.partition},
-		Cluster:         n,
-		Sites:           gateSites{n},
-		Authenticator:   authenticator,
-		Audit:           auditLog,
-		Trail:           s.openAuditIndex(cfg),
-		Provider:        unsealing,
-		ProviderSetting: cfg.AutoUnseal,
-		Collector:       n.collector,
-		Partition:       cfg.Partition,
-		Regions:         cfg.Regions,
-		NodeName:        cfg.Name,
-		Limits:          cfg.Limits.OfAccounts(),
-		Backoff:         limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}),
-		Quota:           limit.NewQuota(quota),
-		CheckGrowth:     n.memory.CheckGrowth,
-		Observer:        n.metrics,
-		Watch:           watch,
-		OIDC:            issuers,
-		KeyStores:       keyStores,
-		KMIPServer:      n.describeKMIP,
-
-		ClientCertificates: cfg.ClientCertificates,
-		LoopbackIssuers:    cfg.Dev,
-		Logger:             s.logs.Of("service"),
-	}, controls{n, n.ceremonies}), nil
+		Closing:       closing,
+		Catalog:       n.catalog,
+		Node:          gateNode{n.cluster, n.partition},
+		Cluster:       n,
+		Sites:         gateSites{n},
+		Authenticator: authenticator,
+		Audit:         auditLog,
+		Collector:     n.collector,
+		Partition:     cfg.Partition,
+		Regions:       cfg.Regions,
+		NodeName:      cfg.Name,
+		Limits:        cfg.Limits.OfAccounts(),
+		Backoff:       limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}),
+		Quota:         limit.NewQuota(quota),
+		CheckGrowth:   n.memory.CheckGrowth,
+		Observer:      n.metrics,
+		OIDC:          issuers,
+		KeyStores:     keyStores,
+		Logger:        s.logs.Of("service"),
+	}, &service.Controls{
+		Cluster: controls{n, n.ceremonies},
+		Parts: operator.Parts{Watch: watch, Trail: s.openAuditIndex(cfg), Collections: n.collector,
+			Provider: unsealing, ProviderSetting: cfg.AutoUnseal},
+		Doors: iam.Doors{KMIPServer: n.describeKMIP, ClientCertificates: cfg.ClientCertificates},
+	}), nil
 }
 
 // newBackupKeeper returns the part of the node that saves and restores backups.
@@ -191,7 +190,7 @@ func (s *Server) newBackupKeeper() *backup.Keeper {
 }
 
 // openAuditIndex starts indexing the audit file, if one is configured, so that its records can be searched.
-func (s *Server) openAuditIndex(cfg config.Node) gate.Trail {
+func (s *Server) openAuditIndex(cfg config.Node) operator.Trail {
 	if cfg.Audit.File == "" {
 		return nil
 	}

@@ -47,7 +47,8 @@ func observedBenchService(b testing.TB, o gate.Observer) (s *service.Service, wh
 		b.Fatal(err)
 	}
 	s = service.New(gate.Config{Catalog: n.Catalog, Node: leaseOnlyNode{},
-		Authenticator: auth.NewAuthenticator(auth.Options{}), Audit: log, NodeName: "node-1", Observer: o}, nil)
+		Authenticator: auth.NewAuthenticator(auth.Options{}), Audit: log, NodeName: "node-1", Observer: o},
+		new(service.Controls))
 	return s, c.Root, n.CreateKey(c.Root)
 }
 

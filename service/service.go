@@ -36,19 +36,22 @@ type Cluster interface {
 	merge.Cluster
 }
 
-// Controls holds the Cluster, so that tests can wrap it.
-type Controls struct{ Cluster }
+// Controls holds what the gate withholds from handlers. Each package receives its part in Bind.
+type Controls struct {
+	Cluster
+	operator.Parts
+	Doors iam.Doors
+}
 
 // New returns a Service.
-func New(c gate.Config, cluster Cluster) *Service {
-	controls := &Controls{cluster}
+func New(c gate.Config, controls *Controls) *Service {
 	t := gate.NewTable()
 	keys.Bind(t)
 	schedule.Bind(t)
-	iam.Bind(t)
+	iam.Bind(t, controls.Doors)
 	review.Bind(t)
 	crypto.Bind(t)
-	operator.Bind(t, controls)
+	operator.Bind(t, controls, &controls.Parts)
 	secrets.Bind(t)
 	mounts.Bind(t)
 	vaultrules.Bind(t)

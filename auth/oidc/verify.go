@@ -61,6 +61,9 @@ type Verifier struct {
 	lookups uint64                     // guarded by mu; counts lookups, for LRU eviction
 }
 
+// AllowsLoopbackHTTP returns Config.AllowLoopbackHTTP, or false for a nil Verifier.
+func (v *Verifier) AllowsLoopbackHTTP() bool { return v != nil && v.allowLoopbackHTTP }
+
 // New returns a Verifier with an empty key cache.
 func New(c Config) *Verifier {
 	v := &Verifier{

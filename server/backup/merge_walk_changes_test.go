@@ -413,7 +413,7 @@ func walkAutoUnseal(f *walkFixture) {
 		p, err := provider.New(provider.SchemeFile+path, provider.Node{})
 		f.must(err)
 		return func(s *walkSide) {
-			s.node.Service.Provider = p
+			s.node.Service.Controls.Provider = p
 			s.do(kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: s.shares})
 		}
 	}

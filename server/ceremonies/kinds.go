@@ -57,7 +57,7 @@ func rootAccessKeyTerms(s *submission) (ceremony.Terms, error) {
 }
 
 func autoUnsealTerms(s *submission) (ceremony.Terms, error) {
-	return operator.AutoUnsealTerms(s.request)
+	return s.node.Service.Controls.AutoUnsealTerms(s.request)
 }
 
 func resetTerms(s *submission) (ceremony.Terms, error) {

@@ -6,13 +6,11 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/keystore"
 )
@@ -65,21 +63,6 @@ type Cluster interface {
 // Approve is Request.UseApproval of the request that asks for an action.
 type Approve func(ctx context.Context, effects ...string) error
 
-// Trail is this node's part of the audit trail.
-type Trail interface {
-	// Search finds audit records, as index.Index does. An error means that some records cannot be searched at the
-	// moment.
-	Search(ctx context.Context, q index.Query) (index.Page, error)
-}
-
-// Watch reports this node's health and assesses the health of the cluster.
-type Watch interface {
-	// Report returns this node's health report, which any node can pass to Judge.
-	Report() ([]byte, error)
-	// Judge computes the cluster's status from the reports of the members that sent one.
-	Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]byte) *kms.ClusterStatusAnswer
-}
-
 // Observer receives the service's events for metrics. It is called during every request, so its methods must be very
 // cheap and must not block.
 type Observer interface {
@@ -101,17 +84,14 @@ func (nopObserver) Used(*kms.Operation, kms.KeySpec, string)                {}
 func (nopObserver) PendingDeletion(string)                                  {}
 func (nopObserver) Scheduled(string, kms.Code)                              {}
 
-// Config configures a Gate. The catalog, the consensus node, Cluster, Watch, Authenticator and Audit are required.
+// Config configures a Gate. The catalog, the consensus node, Cluster, Authenticator and Audit are required.
 type Config struct {
-	Catalog         *catalog.Catalog
-	Node            Node
-	Cluster         Cluster
-	Authenticator   auth.Authenticator
-	Audit           *audit.Log
-	Trail           Trail             // nil if this node does not write audit records to a file
-	Provider        provider.Provider // auto-unseal provider of this node; nil if there is none
-	ProviderSetting string            // value of the auto_unseal setting that selected Provider
-	Collector       Collector         // if nil, all key shares must be submitted at once
+	Catalog       *catalog.Catalog
+	Node          Node
+	Cluster       Cluster
+	Authenticator auth.Authenticator
+	Audit         *audit.Log
+	Collector     Collector // if nil, all key shares must be submitted at once
 
 	Partition string   // ARN partition, default "aws"; must match the catalog's partition
 	Regions   []string // served regions, of which the first is the default; us-east-1 if empty
@@ -127,17 +107,10 @@ type Config struct {
 	Closing context.Context
 
 	Observer Observer // may be nil
-	Watch    Watch    // for GetClusterStatus
 	Sites    Sites    // nil for a cluster that never has sites
 
-	OIDC            *oidc.Verifier // verifies web identity tokens; nil accepts none
-	LoopbackIssuers bool           // allows OIDC issuers on loopback addresses to use plain HTTP
-
+	OIDC      *oidc.Verifier   // verifies web identity tokens; nil accepts none
 	KeyStores *keystore.Client // calls the proxies of external key stores; nil reaches none
-
-	KMIPServer func() kms.KMIPServer // describes this node's door for KMIP; may be nil
-
-	ClientCertificates bool // whether the Authenticator accepts certificates of trust anchors
 
 	Now    func() time.Time // default time.Now; for audit records only
 	Logger *slog.Logger     // nil discards all output

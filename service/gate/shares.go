@@ -17,10 +17,6 @@ type Collector interface {
 	Redeem(ctx context.Context, ticket string, t ceremony.Terms) (shares []kms.SensitiveString, label string, err error)
 	// Spend wipes the shares that ticket refers to, once they have been used.
 	Spend(ctx context.Context, ticket string)
-	// Collections lists the collections of the given kinds.
-	Collections(ctx context.Context, kinds ...ceremony.Kind) []ceremony.Collection
-	// Cancel wipes the shares of a collection.
-	Cancel(ctx context.Context, id string) (*ceremony.Collection, error)
 }
 
 // Ticket returns the ticket that a request carries in place of key shares, or "" if it carries actual shares. A ticket

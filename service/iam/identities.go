@@ -29,8 +29,14 @@ const (
 	defaultPageSize      = 100
 )
 
+// Doors describes how a node accepts client certificates.
+type Doors struct {
+	KMIPServer         func() kms.KMIPServer // describes the door for KMIP; may be nil
+	ClientCertificates bool                  // whether the certificates of trust anchors are accepted
+}
+
 // Bind registers the operations on accounts, identities, policies, providers and sessions.
-func Bind(t *gate.Table) {
+func Bind(t *gate.Table, d Doors) {
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
 		"UserName":       gate.ParseAs("userName"),
 		"GroupName":      gate.ParseAs("groupName"),
@@ -53,8 +59,8 @@ func Bind(t *gate.Table) {
 	identityHandlers(t.Handlers)
 	managedPolicyHandlers(t.Handlers)
 	accessKeyHandlers(t.Handlers)
-	kmipClientHandlers(t.Handlers)
-	providerHandlers(t.Handlers)
+	d.kmipClientHandlers(t.Handlers)
+	d.providerHandlers(t.Handlers)
 	sessionHandlers(t.Handlers)
 	tokenHandlers(t.Handlers)
 	authMountHandlers(t.Handlers)

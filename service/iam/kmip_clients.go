@@ -24,7 +24,7 @@ const (
 	kmipPolicy = "kmip" // the name of a client's inline policy
 )
 
-func kmipClientHandlers(all map[*kms.Operation]*gate.Handler) {
+func (d Doors) kmipClientHandlers(all map[*kms.Operation]*gate.Handler) {
 	replay := gate.Replay(func(r *gate.Request, rs *gate.Records) (*kms.Identity, error) {
 		if _, err := findIdentity(r, user, gate.FieldOf[string](r.Call.Request, "Name")); err != nil {
 			return nil, err
@@ -38,7 +38,7 @@ func kmipClientHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateKMIPClient] = gate.Write(nil, createKMIPClient, replay)
 	all[kms.OpRenewKMIPClient] = gate.Write(nil, renewKMIPClient, replay)
 	all[kms.OpRevokeKMIPClient] = gate.Write(nil, revokeKMIPClient, replay)
-	all[kms.OpListKMIPClients] = gate.Read(nil, listKMIPClients)
+	all[kms.OpListKMIPClients] = gate.Read(nil, d.listKMIPClients)
 }
 
 func kmipClientEntry(r *gate.Request, i *kms.Identity) *kms.KMIPClientEntry {
@@ -182,7 +182,7 @@ func revokeKMIPClient(r *gate.Request, q *kms.RevokeKMIPClientRequest) (*gate.Ch
 	})
 }
 
-func listKMIPClients(r *gate.Request, _ *kms.Empty) (any, error) {
+func (d Doors) listKMIPClients(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -190,7 +190,10 @@ func listKMIPClients(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := &kms.ListKMIPClientsAnswer{Clients: []kms.KMIPClientEntry{}, Server: r.KMIPServer(), SilentNodes: silent}
+	answer := &kms.ListKMIPClientsAnswer{Clients: []kms.KMIPClientEntry{}, SilentNodes: silent}
+	if d.KMIPServer != nil {
+		answer.Server = d.KMIPServer()
+	}
 	for _, i := range r.View.Identities(r.Scope.Account, kms.TypeUser, "", math.MaxInt) {
 		if i.KMIP != nil {
 			answer.Clients = append(answer.Clients, uses.describe(r, &i.Identity))

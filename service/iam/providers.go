@@ -30,7 +30,7 @@ const (
 	maxCertsPerSubject = 2
 )
 
-func providerHandlers(all map[*kms.Operation]*gate.Handler) {
+func (d Doors) providerHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateOIDCProvider] = gate.Write(nil, createOIDC, replayProvider, gate.AuditResponse(providerAudit))
 	all[kms.OpGetOIDCProvider] = gate.Read(nil, getProvider(kms.ProviderOIDC))
 	all[kms.OpUpdateOIDCProvider] = gate.Write(checkUpdateOIDC, updateOIDC, replayProvider)
@@ -44,7 +44,7 @@ func providerHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateTrustAnchor] = gate.Write(nil, createAnchor, replayProvider, gate.AuditResponse(trustAnchorAudit))
 	all[kms.OpGetTrustAnchor] = gate.Read(nil, getProvider(kms.ProviderTrustAnchor))
 	all[kms.OpUpdateTrustAnchor] = gate.Write(checkUpdateAnchor, updateAnchor, replayProvider)
-	all[kms.OpListTrustAnchors] = gate.Read(nil, listAnchors)
+	all[kms.OpListTrustAnchors] = gate.Read(nil, d.listAnchors)
 	all[kms.OpDeleteTrustAnchor] = gate.Write(nil, deleteProvider(kms.ProviderTrustAnchor), replayProviderEmpty)
 }
 
@@ -185,7 +185,7 @@ func oidcProvider(p *kms.Provider) *oidc.Provider {
 }
 
 func checkOIDC(r *gate.Request, p *kms.Provider) error {
-	if err := oidcProvider(p).Check(r.LoopbackIssuers()); err != nil {
+	if err := oidcProvider(p).Check(r.OIDC().AllowsLoopbackHTTP()); err != nil {
 		return kms.Errorf(kms.CodeValidation, "%s", err.Error())
 	}
 	return nil
@@ -469,12 +469,12 @@ func createAnchor(r *gate.Request, q *kms.CreateTrustAnchorRequest) (*gate.Chang
 	return newProvider(r, &kms.Provider{Type: kms.ProviderTrustAnchor, Name: q.Name, CA: q.Certificate, Mappings: q.Mappings})
 }
 
-func listAnchors(r *gate.Request, _ *kms.Empty) (any, error) {
+func (d Doors) listAnchors(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	answer := &kms.ListTrustAnchorsAnswer{TrustAnchors: []kms.TrustAnchorEntry{},
-		ClientCertificates: r.AcceptsCertificates()}
+		ClientCertificates: d.ClientCertificates}
 	for _, p := range r.View.Providers(r.Scope.Account, kms.ProviderTrustAnchor) {
 		answer.TrustAnchors = append(answer.TrustAnchors, anchorEntry(r, &p.Provider))
 	}

@@ -16,9 +16,9 @@ import (
 // bindAutoUnsealHandlers registers the auto-unseal operations. The auto-unseal keys are stored in the seal
 // configuration and are covered by its MAC. A rekey replaces the whole configuration, and so removes all auto-unseal
 // keys.
-func bindAutoUnsealHandlers(all map[*kms.Operation]*gate.Handler) {
+func (c controls) bindAutoUnsealHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAutoUnseal] = gate.Read(nil, getAutoUnseal)
-	all[kms.OpAddAutoUnseal] = gate.Write(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh,
+	all[kms.OpAddAutoUnseal] = gate.Write(nil, c.addAutoUnseal, replayAutoUnseal, gate.Fresh,
 		gate.AuditResponse(autoUnsealAudit))
 	all[kms.OpRemoveAutoUnseal] = gate.Write(nil, removeAutoUnseal, replayAutoUnseal,
 		gate.AuditResponse(autoUnsealAudit))
@@ -62,15 +62,15 @@ func autoUnsealAnswer(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer
 
 // AutoUnsealTerms returns the terms that share holders must approve before this node's auto-unseal provider is added.
 // It returns an error if the node has no provider.
-func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
+func (p *Parts) AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	if err := r.View.RequireLevel(level.AutoUnseal); err != nil {
 		return ceremony.Terms{}, err
 	}
-	if r.Provider() == nil {
+	if p.Provider == nil {
 		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "This node has no auto-unseal provider configured: "+
 			"set auto_unseal, or send the request to a node that has this setting.")
 	}
-	at := r.ProviderSetting()
+	at := p.ProviderSetting
 	program := strings.HasPrefix(at, provider.SchemeExec)
 	if program {
 		if err := r.View.RequireLevel(level.UnsealPrograms); err != nil {
@@ -85,11 +85,11 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 
 // addAutoUnseal asks this node's auto-unseal provider to encrypt a key that unseals the cluster, and stores the result
 // in the seal configuration. The caller must supply a threshold of the key shares.
-func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
+func (c controls) addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	terms, err := AutoUnsealTerms(r)
+	terms, err := c.AutoUnsealTerms(r)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 		return nil, err
 	}
 	made, err := gate.Once(r, func() (*seal.Wrapper, error) {
-		w, err := provider.Wrap(r.Ctx, r.Provider(), barrier, present)
+		w, err := provider.Wrap(r.Ctx, c.Provider, barrier, present)
 		if err != nil {
 			return nil, kms.Errorf(kms.CodeUnavailable, "This node's auto-unseal provider failed to wrap a key: %s. "+
 				"Nothing was changed.", kms.PrintableTo(err.Error(), 1024)).WithCause(err)

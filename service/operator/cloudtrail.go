@@ -14,7 +14,7 @@ import (
 )
 
 // lookUpAsCloudTrail returns one page of the audit records that the caller may see.
-func lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailRequest) (any, error) {
+func (c controls) lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailRequest) (any, erro
 	if ask.After, err = parseNextToken(r, q); err != nil {
 		return nil, err
 	}
-	found, silent, err := searchTrails(r, ask)
+	found, silent, err := c.searchTrails(r, ask)
 	if err != nil {
 		return nil, err
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
@@ -50,5 +52,41 @@ type Cluster interface {
 	Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error)
 }
 
-// controls has the handlers that need the Cluster.
-type controls struct{ cluster Cluster }
+// Parts holds the parts of a node that only this package's operations may use.
+type Parts struct {
+	Watch       Watch
+	Trail       Trail       // nil if this node does not write audit records to a file
+	Collections Collections // nil if all key shares must be submitted at once
+
+	Provider        provider.Provider // auto-unseal provider of this node; nil if there is none
+	ProviderSetting string            // value of the auto_unseal setting that selected Provider
+}
+
+// Trail is this node's part of the audit trail.
+type Trail interface {
+	// Search finds audit records, as index.Index does. An error means that some records cannot be searched at the
+	// moment.
+	Search(ctx context.Context, q index.Query) (index.Page, error)
+}
+
+// Watch reports this node's health and assesses the health of the cluster.
+type Watch interface {
+	// Report returns this node's health report, which any node can pass to Judge.
+	Report() ([]byte, error)
+	// Judge computes the cluster's status from the reports of the members that sent one.
+	Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]byte) *kms.ClusterStatusAnswer
+}
+
+// Collections manages the key shares that a gate.Collector has gathered. Errors are *kms.Error.
+type Collections interface {
+	// Collections lists the collections of the given kinds.
+	Collections(ctx context.Context, kinds ...ceremony.Kind) []ceremony.Collection
+	// Cancel wipes the shares of a collection.
+	Cancel(ctx context.Context, id string) (*ceremony.Collection, error)
+}
+
+// controls has the handlers that need the Cluster or the Parts.
+type controls struct {
+	cluster Cluster
+	*Parts
+}

@@ -54,7 +54,7 @@ func (c controls) destructionStatus(r *gate.Request, _ *ceremony.DestructionStat
 		return nil, err
 	}
 	if r.Key.ID != "" && len(keys) == 0 {
-		found, err := findDeletionInTrail(r)
+		found, err := c.findDeletionInTrail(r)
 		if err != nil {
 			return nil, err
 		}
@@ -185,7 +185,7 @@ func oldest(a, b int64) int64 {
 
 // findDeletionInTrail searches the audit trail for the time of a key's deletion. It is for keys that were deleted so
 // long ago that no tombstone is left.
-func findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
+func (c controls) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
 	s := r.Scope
 	if r.Key.Scope.Region != "" {
 		s = r.Key.Scope
@@ -213,7 +213,7 @@ func findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
 			}
 			k.InUse = true
 		}
-		found, missed, err := searchTrails(r, &eventsQuestion{Account: r.Scope.Account,
+		found, missed, err := c.searchTrails(r, &eventsQuestion{Account: r.Scope.Account,
 			Query: index.Query{Event: kms.EventDeleteKey, Key: arn, All: true, Limit: 1}})
 		if err != nil {
 			return k, err

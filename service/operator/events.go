@@ -38,8 +38,8 @@ const (
 )
 
 func (c controls) eventHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, lookUp)
-	all[kms.OpLookupEvents].AddAlternate(gate.Read(nil, lookUpAsCloudTrail))
+	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, c.lookUp)
+	all[kms.OpLookupEvents].AddAlternate(gate.Read(nil, c.lookUpAsCloudTrail))
 	all[kms.OpDestructionStatus] = gate.Read(nil, c.destructionStatus)
 }
 
@@ -100,7 +100,7 @@ func parseEventTime(field, text string) (int64, error) {
 }
 
 // lookUp returns one page of the audit records that the caller may see.
-func lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
+func (c controls) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -110,18 +110,18 @@ func lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
 	}
 	var resource *kms.AuditResource
 	if q.Resource != "" {
-		if resource, err = resolveResource(r, ask, q.Resource); err != nil {
+		if resource, err = c.resolveResource(r, ask, q.Resource); err != nil {
 			return nil, err
 		}
 	} else if ask.Query.Key != "" {
 		resource = meaningOf(r, ask.Query.Key, ask.Query.All).describe(r, ask.Query.All)
 	}
-	unasked, err := addSubjects(r, ask, q.UserName)
+	unasked, err := c.addSubjects(r, ask, q.UserName)
 	if err != nil {
 		return nil, err
 	}
 	ask.Query.Cover = q.Marker == ""
-	found, silent, err := searchTrails(r, ask)
+	found, silent, err := c.searchTrails(r, ask)
 	if err != nil {
 		return nil, err
 	}
@@ -148,12 +148,12 @@ func lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
 }
 
 // addSubjects extends a search by name to the subjects that last used the name, because not all their tokens carry it.
-func addSubjects(r *gate.Request, ask *eventsQuestion, name string) (silent int, err error) {
+func (c controls) addSubjects(r *gate.Request, ask *eventsQuestion, name string) (silent int, err error) {
 	if name = strings.ToLower(name); name == "" {
 		return 0, nil
 	}
 	q, a := &ask.Query, ask.Query.Attributes
-	found, silent, err := searchTrails(r, &eventsQuestion{Account: ask.Account,
+	found, silent, err := c.searchTrails(r, &eventsQuestion{Account: ask.Account,
 		Query: index.Query{Principal: name, Account: q.Account, Visible: q.Visible, All: q.All, Limit: defaultEvents}})
 	for _, node := range found {
 		for _, h := range node.Page.Hits {
@@ -175,14 +175,14 @@ func pageOfEvents(found []eventsAnswer, limit int) ([]index.Hit, *eventPosition)
 }
 
 // searchTrails waits for the caller's turn in the queue, and then searches the trails of all nodes.
-func searchTrails(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
-	if r.Trail() == nil {
+func (c controls) searchTrails(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
+	if c.Trail == nil {
 		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node has no audit file to search.")
 	}
 	if err := r.AwaitSearch(); err != nil { // Further searches of the request use the same turn.
 		return nil, 0, err
 	}
-	return findEvents(r, ask)
+	return c.findEvents(r, ask)
 }
 
 // newEventsQuestion converts a request into the question that is sent to the members.
@@ -275,14 +275,14 @@ func eventKeyARN(r *gate.Request, all bool) (string, error) {
 
 // findEvents searches this node's trail while the other members search theirs. silent is the number of nodes that did
 // not respond or could not read all of their trail. The records that such a node did find are still returned.
-func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silent int, err error) {
+func (c controls) findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silent int, err error) {
 	type own struct {
 		answer eventsAnswer
 		err    error
 	}
 	ownPart := make(chan own, 1)
 	go func() {
-		answer, err := searchOwnTrail(r.Ctx, r.NodeName(), r.Trail(), q)
+		answer, err := searchOwnTrail(r.Ctx, r.NodeName(), c.Trail, q)
 		ownPart <- own{answer, err}
 	}()
 	silent, err = gate.AskMembers(r, questionEvents, q, func(a eventsAnswer) bool {
@@ -330,7 +330,10 @@ type eventsAnswer struct {
 
 // peerSearches queues the searches that this node runs for other members. If they shared the gate's queue, two nodes
 // could fill their queues and then wait for each other forever.
-type peerSearches struct{ turns *fairqueue.Set }
+type peerSearches struct {
+	turns *fairqueue.Set
+	*Parts
+}
 
 // handleEventsQuestion searches this node's audit file for another member, after waiting for the caller's turn in the
 // queue.
@@ -344,14 +347,14 @@ func (p peerSearches) handleEventsQuestion(ctx context.Context, s *gate.Gate, _ 
 
 	select {
 	case <-turn.Ready():
-		return searchOwnTrail(ctx, s.NodeName, s.Trail, q)
+		return searchOwnTrail(ctx, s.NodeName, p.Trail, q)
 	case <-ctx.Done():
 		return nil, gate.ErrTooManySearches()
 	}
 }
 
 // searchOwnTrail searches this node's audit file.
-func searchOwnTrail(ctx context.Context, node string, trail gate.Trail, q *eventsQuestion) (eventsAnswer, error) {
+func searchOwnTrail(ctx context.Context, node string, trail Trail, q *eventsQuestion) (eventsAnswer, error) {
 	if trail == nil {
 		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "Node %s has no audit file.", node)
 	}

@@ -52,7 +52,6 @@ func (s *scriptedTrail) Search(_ context.Context, q index.Query) (index.Page, er
 func TestPagesOfEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stops := rapid.IntRange(0, 20).Draw(t, "stops")
-		var nodes []*gate.Gate
 		var trails []*scriptedTrail
 		written := 0
 		write := func(n int, at int64) {
@@ -69,7 +68,6 @@ func TestPagesOfEvents(t *testing.T) {
 				return stops > 0 && rapid.IntRange(0, 3).Draw(t, "early") == 0
 			}}
 			trails = append(trails, s)
-			nodes = append(nodes, gate.New(gate.Config{NodeName: fmt.Sprintf("node-%d", n), Trail: s}, gate.NewTable()))
 			for range rapid.IntRange(0, 12).Draw(t, "records") {
 				write(n, rapid.Int64Range(1, 8).Draw(t, "time"))
 			}
@@ -83,7 +81,7 @@ func TestPagesOfEvents(t *testing.T) {
 				t.Fatal("the pages do not end")
 			}
 			limit := rapid.IntRange(1, 7).Draw(t, "limit")
-			hits, next, err := pageOf(nodes, after, limit)
+			hits, next, err := pageOf(trails, after, limit)
 			if err != nil || len(hits) > limit {
 				t.Fatalf("%d records for %d, %v", len(hits), limit, err)
 			}
@@ -102,7 +100,7 @@ func TestPagesOfEvents(t *testing.T) {
 			}
 			after = again
 			if rapid.IntRange(0, 4).Draw(t, "meanwhile") == 0 {
-				write(rapid.IntRange(0, len(nodes)-1).Draw(t, "node"), rapid.Int64Range(1, 12).Draw(t, "time"))
+				write(rapid.IntRange(0, len(trails)-1).Draw(t, "node"), rapid.Int64Range(1, 12).Draw(t, "time"))
 			}
 		}
 		for i := 1; i <= first; i++ {
@@ -125,11 +123,11 @@ func FuzzEventMarker(f *testing.F) {
 }
 
 // pageOf returns one page of the merged results of the given nodes.
-func pageOf(nodes []*gate.Gate, after *eventPosition, limit int) ([]index.Hit, *eventPosition, error) {
+func pageOf(trails []*scriptedTrail, after *eventPosition, limit int) ([]index.Hit, *eventPosition, error) {
 	var found []eventsAnswer
-	for _, s := range nodes {
+	for n, trail := range trails {
 		q := &eventsQuestion{Query: index.Query{Limit: limit}, After: after}
-		a, err := searchOwnTrail(context.Background(), s.NodeName, s.Trail, q)
+		a, err := searchOwnTrail(context.Background(), fmt.Sprintf("node-%d", n), trail, q)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -160,8 +158,8 @@ func (b *busyTrail) Search(_ context.Context, q index.Query) (index.Page, error)
 // others.
 func TestMembersAreAnsweredInTurn(t *testing.T) {
 	trail := &busyTrail{release: make(chan struct{})}
-	s := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable())
-	l := peerSearches{gate.NewSearchTurns()}
+	s := gate.New(gate.Config{NodeName: "node-0"}, gate.NewTable())
+	l := peerSearches{gate.NewSearchTurns(), &Parts{Trail: trail}}
 	look := func(account string) error {
 		_, err := l.handleEventsQuestion(context.Background(), s, nil, &eventsQuestion{Account: account})
 		return err

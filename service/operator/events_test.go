@@ -136,13 +136,13 @@ func TestLookupEventsRefuses(t *testing.T) {
 	if _, a := lookUp(t, w.Node, w.Alice, kms.LookupEventsRequest{}); a.SilentNodes != 1 {
 		t.Errorf("%d silent nodes, one cannot search", a.SilentNodes)
 	}
-	none.Trail = partial{}
+	none.Controls.Trail = partial{}
 	for _, n := range []*servicetest.Node{w.Node, none} {
 		if _, a := lookUp(t, n, w.Alice, kms.LookupEventsRequest{}); a.SilentNodes != 1 {
 			t.Errorf("%s: %d silent nodes, one cannot read a file", n.Name, a.SilentNodes)
 		}
 	}
-	none.Trail = nil
+	none.Controls.Trail = nil
 	_, err = none.Do(w.Alice, kms.OpLookupEvents, &kms.LookupEventsRequest{})
 	servicetest.Want(t, "no file", err, kms.CodeUnsupported)
 }

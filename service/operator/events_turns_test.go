@@ -31,7 +31,7 @@ func testEventsAreLookedUpInTurn(t *testing.T) {
 	}
 	carl := w.NewUser(t, "carl", servicetest.Permit("*", "*"))
 	trail := &busyTrail{let: make(chan struct{})}
-	w.Trail = trail
+	w.Controls.Trail = trail
 	const share, beyond = 64, 5 // one caller's share, and the number of extra requests
 	greedy, other := make(chan error, share+beyond), make(chan error, 2)
 	for range share + beyond {

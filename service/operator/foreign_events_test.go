@@ -7,12 +7,12 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/operator"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // released is the trail of a release 1 node, which returns unredacted records to every account involved.
-type released struct{ gate.Trail }
+type released struct{ operator.Trail }
 
 func (r released) Search(ctx context.Context, q index.Query) (index.Page, error) {
 	q.All = true
@@ -29,7 +29,7 @@ func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 	arn := servicetest.KeyARN(key)
 	ciphertext := p.Encrypt(t, p.Bob, arn, servicetest.Message, map[string]string{"private": "source"})
 	old := p.Cluster.Node(servicetest.TwoRegions)
-	old.Trail = released{old.Trail}
+	old.Controls.Trail = released{old.Controls.Trail}
 	for _, n := range []*servicetest.Node{p.Node, p.Second, old} {
 		servicetest.Want(t, "catch up", n.CatchUp(t.Context()), "")
 		_, err := n.Do(p.Bob, kms.OpReEncrypt, &kms.ReEncryptRequest{CiphertextBlob: ciphertext,

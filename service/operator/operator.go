@@ -13,8 +13,8 @@ import (
 )
 
 // Bind registers the operations on the cluster, its settings and its audit trail in t.
-func Bind(t *gate.Table, cluster Cluster) {
-	c := controls{cluster}
+func Bind(t *gate.Table, cluster Cluster, parts *Parts) {
+	c := controls{cluster, parts}
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
 		"Setting":      gate.StringParser(parseSettingName),
 		"SettingValue": gate.StringParser(parseSettingValue),
@@ -27,18 +27,18 @@ func Bind(t *gate.Table, cluster Cluster) {
 	c.bindSiteHandlers(t)
 	bindAnchorHandlers(t.Handlers)
 	c.bindRekeyHandlers(t.Handlers)
-	bindAutoUnsealHandlers(t.Handlers)
+	c.bindAutoUnsealHandlers(t.Handlers)
 	c.eventHandlers(t.Handlers)
 	t.QuestionHandlers[questionKeys] = gate.NewQuestionHandler(handleKeysQuestion)
 	t.QuestionHandlers[questionCopies] = gate.NewQuestionHandler(c.handleCopiesQuestion)
-	t.QuestionHandlers[questionStatus] = gate.NewQuestionHandler(handleStatusQuestion)
-	searches := peerSearches{gate.NewSearchTurns()}
+	t.QuestionHandlers[questionStatus] = gate.NewQuestionHandler(c.handleStatusQuestion)
+	searches := peerSearches{gate.NewSearchTurns(), parts}
 	t.QuestionHandlers[questionEvents] = gate.NewQuestionHandler(searches.handleEventsQuestion)
 }
 
 func (c controls) bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpReadMembers] = gate.Admin(nil, readMembers, gate.WhileCutOff)
-	all[kms.OpGetClusterStatus] = gate.Admin(nil, clusterStatus, gate.WhileCutOff)
+	all[kms.OpGetClusterStatus] = gate.Admin(nil, c.clusterStatus, gate.WhileCutOff)
 	all[kms.OpAllowMember] = gate.Admin(nil, c.allowMember, onMember)
 	all[kms.OpRemoveMember] = gate.Admin(nil, c.removeMember, onMember)
 	all[kms.OpPromoteMember] = gate.Admin(nil, c.promoteMember, onMember)

@@ -52,7 +52,7 @@ func (c controls) bindRekeyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(proveSharesAudit))
 	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayedRekeyRecord, finishedRekeyAnswer),
 		gate.Fresh, gate.AuditResponse(finishRekeyAudit))
-	all[kms.OpRekeyCancel] = gate.Write(nil, cancelRekey, replayCancel, gate.Fresh, gate.AuditResponse(
+	all[kms.OpRekeyCancel] = gate.Write(nil, c.cancelRekey, replayCancel, gate.Fresh, gate.AuditResponse(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
 }
 
@@ -263,9 +263,9 @@ func (c controls) rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	if d := answer.Discard; superseded && d != nil && d.Done && !d.Overdue {
 		answer.Discard = nil
 	}
-	for _, c := range rekeyCollections(r) {
-		c.ID = "" // Hide the ID, because a caller who knows it could cancel the collection of shares.
-		answer.Collections = append(answer.Collections, c)
+	for _, one := range c.rekeyCollections(r) {
+		one.ID = "" // Hide the ID, because a caller who knows it could cancel the collection of shares.
+		answer.Collections = append(answer.Collections, one)
 	}
 	return answer, nil
 }
@@ -348,11 +348,11 @@ func replayProve(r *gate.Request, rs *gate.Records) (any, error) {
 	return rekeyStatusAnswer(r)
 }
 
-func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
+func (c controls) cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	collected, err := cancelCollections(r)
+	collected, err := c.cancelCollections(r)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ func Reseal(ctx context.Context, s *gate.Gate, cluster Cluster) error {
 		return nil
 	}
 	if d := v.Discard(); d.Dropped != 0 && !d.Done {
-		if err := (controls{cluster}).completeDiscard(ctx, s); err != nil {
+		if err := (controls{cluster: cluster}).completeDiscard(ctx, s); err != nil {
 			return err
 		}
 	}

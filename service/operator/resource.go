@@ -44,7 +44,7 @@ func (m meaning) narrow(q *index.Query) {
 }
 
 // resolveResource restricts a question to the resource that a name stands for, and describes that resource.
-func resolveResource(r *gate.Request, ask *eventsQuestion, name string) (*kms.AuditResource, error) {
+func (c controls) resolveResource(r *gate.Request, ask *eventsQuestion, name string) (*kms.AuditResource, error) {
 	all, err := meaningsOf(r, name, ask.Query.All)
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func resolveResource(r *gate.Request, ask *eventsQuestion, name string) (*kms.Au
 	known := all
 	var unchecked []string
 	if len(all) > 1 {
-		if known, unchecked, err = knownMeanings(r, ask, all); err != nil {
+		if known, unchecked, err = c.knownMeanings(r, ask, all); err != nil {
 			return nil, err
 		}
 	}
@@ -100,7 +100,7 @@ func (m meaning) describe(r *gate.Request, seesAll bool) *kms.AuditResource {
 
 // knownMeanings returns the meanings that exist or once existed. If there are none, it returns those that a call named.
 // It also returns the ARNs for which the search ended early or missed a node.
-func knownMeanings(r *gate.Request, ask *eventsQuestion, all []meaning) (
+func (c controls) knownMeanings(r *gate.Request, ask *eventsQuestion, all []meaning) (
 	known []meaning, unchecked []string, _ error) {
 	anyExists := slices.ContainsFunc(all, func(m meaning) bool { return m.exists })
 	for _, succeeded := range []bool{true, false} {
@@ -114,7 +114,7 @@ func knownMeanings(r *gate.Request, ask *eventsQuestion, all []meaning) (
 			probe := &eventsQuestion{Account: ask.Account,
 				Query: index.Query{All: ask.Query.All, Visible: ask.Query.Visible, Succeeded: succeeded, Limit: 100}}
 			m.narrow(&probe.Query)
-			found, silent, err := searchTrails(r, probe)
+			found, silent, err := c.searchTrails(r, probe)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -8,12 +8,12 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/operator"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // release4 ignores the fields of a query that came later.
-type release4 struct{ gate.Trail }
+type release4 struct{ operator.Trail }
 
 func (old release4) Search(ctx context.Context, q index.Query) (index.Page, error) {
 	q.Subtree, q.Succeeded, q.Cover = nil, false, false
@@ -23,7 +23,7 @@ func (old release4) Search(ctx context.Context, q index.Query) (index.Page, erro
 func TestFolderSearchWithAnOlderNode(t *testing.T) {
 	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
 	old := w.Cluster.Node(servicetest.Options{})
-	old.Trail = release4{old.Trail}
+	old.Controls.Trail = release4{old.Controls.Trail}
 	for _, name := range []string{"kv/a/1", "kv/ab/1", "kv/a/2", "kv/b/1", "kv/b/2"} {
 		_, err := old.Do(w.Alice, kms.OpPutSecret, &kms.PutSecretRequest{Name: name, Value: []byte("{}")})
 		servicetest.Want(t, name, err, "")

@@ -14,16 +14,17 @@ const questionStatus = 6
 // statusQuestion asks a member for its status report.
 type statusQuestion struct{}
 
-func handleStatusQuestion(_ context.Context, s *gate.Gate, _ *catalog.View, _ *statusQuestion) (any, error) {
-	return s.Watch.Report()
+func (c controls) handleStatusQuestion(_ context.Context, _ *gate.Gate, _ *catalog.View, _ *statusQuestion) (
+	any, error) {
+	return c.Watch.Report()
 }
 
-func clusterStatus(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+func (c controls) clusterStatus(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
 	members, err := r.Cluster.Members(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
-	own, err := r.Watch().Report()
+	own, err := c.Watch.Report()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -35,5 +36,5 @@ func clusterStatus(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uin
 	if err != nil {
 		return nil, 0, err
 	}
-	return r.Watch().Judge(members, r.Cluster.Sites(ctx), reports), 0, nil
+	return c.Watch.Judge(members, r.Cluster.Sites(ctx), reports), 0, nil
 }

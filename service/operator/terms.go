@@ -55,19 +55,19 @@ func PendingRekey(v *catalog.View) (*ceremony.PendingRekey, seal.Config, error) 
 }
 
 // rekeyCollections lists the ceremonies that are still collecting key shares to begin or finish a rekey.
-func rekeyCollections(r *gate.Request) []ceremony.Collection {
-	if r.Collector() == nil {
+func (c controls) rekeyCollections(r *gate.Request) []ceremony.Collection {
+	if c.Collections == nil {
 		return nil
 	}
-	return r.Collector().Collections(r.Ctx, ceremony.KindRekey, ceremony.KindRekeyFinish)
+	return c.Collections.Collections(r.Ctx, ceremony.KindRekey, ceremony.KindRekeyFinish)
 }
 
 // cancelCollections wipes the shares that were collected for a rekey, and reports whether there were any.
-func cancelCollections(r *gate.Request) (bool, error) {
+func (c controls) cancelCollections(r *gate.Request) (bool, error) {
 	return gate.Once(r, func() (bool, error) {
-		all := rekeyCollections(r)
-		for _, c := range all {
-			if _, err := r.Collector().Cancel(r.Ctx, c.ID); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
+		all := c.rekeyCollections(r)
+		for _, one := range all {
+			if _, err := c.Collections.Cancel(r.Ctx, one.ID); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
 				return false, err
 			}
 		}

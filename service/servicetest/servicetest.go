@@ -51,6 +51,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/iam"
 	"github.com/lockstep-kms/lockstep/service/keystore"
 	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
+	"github.com/lockstep-kms/lockstep/service/operator"
 )
 
 // Operator is the id of a new Cluster's operator account.
@@ -244,9 +245,9 @@ type Options struct {
 	CheckGrowth func() error    // optional
 	Closing     context.Context // optional
 
-	Sites    gate.Sites    // optional; see Sites
-	Observer gate.Observer // optional
-	Trail    gate.Trail    // replaces the trail that searches the in-memory records
+	Sites    gate.Sites     // optional; see Sites
+	Observer gate.Observer  // optional
+	Trail    operator.Trail // replaces the trail that searches the in-memory records
 
 	Provider provider.Provider // optional auto-unseal provider
 	// ProviderSetting is the value of auto_unseal that stands for Provider.
@@ -274,18 +275,19 @@ func (c *Cluster) Node(o Options) *Node {
 	if o.Trail == nil {
 		o.Trail = &trail{node: n}
 	}
-	n.Service = service.New(gate.Config{Watch: healthyWatch(n.Name),
+	n.Service = service.New(gate.Config{
 		Catalog: n.Catalog, Node: gateNode{n}, Cluster: fakeCluster{n},
 		Authenticator: auth.NewAuthenticator(auth.Options{Now: o.Now, Regions: []string{"us-east-1", "eu-west-1"},
 			OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
 		Regions: o.Regions, NodeName: n.Name, Limits: o.Limits, Logger: o.Logger, Now: o.Now,
-		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
-		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
-		Sites:           o.Sites,
-		Closing:         o.Closing,
-		KeyStores:       keystore.New(keystore.Config{Transport: &c.Proxy}),
-		ProviderSetting: o.ProviderSetting,
-	}, fakeCluster{n})
+		Backoff: o.Backoff, Quota: o.Quota,
+		OIDC:     oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}),
+		Observer: o.Observer, CheckGrowth: o.CheckGrowth,
+		Sites:     o.Sites,
+		Closing:   o.Closing,
+		KeyStores: keystore.New(keystore.Config{Transport: &c.Proxy}),
+	}, &service.Controls{Cluster: fakeCluster{n}, Parts: operator.Parts{Watch: healthyWatch(n.Name), Trail: o.Trail,
+		Provider: o.Provider, ProviderSetting: o.ProviderSetting}})
 	if !o.Sealed {
 		n.Unseal()
 	}
@@ -506,7 +508,7 @@ type trail struct {
 	written int          // guarded by mu: number of records in the file
 }
 
-// Search implements gate.Trail.
+// Search implements operator.Trail.
 func (t *trail) Search(ctx context.Context, q index.Query) (index.Page, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
