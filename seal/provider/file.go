@@ -42,7 +42,7 @@ var statKeyFile = os.Stat
 type keyFile struct {
 	path  string
 	mount *hung.Guard
-	turn  chan struct{} // full while a caller awaits its read, because only a timeout tells the guard of a hang
+	turn  chan struct{} // full until a read returns or times out, because only a timeout tells the guard of a hang
 }
 
 func newKeyFile(path string) keyFile { return keyFile{path, new(hung.Guard), make(chan struct{}, 1)} }
@@ -84,11 +84,14 @@ func (k keyFile) readInTime(ctx context.Context) (secret.Bytes, error) {
 func (k keyFile) readInTurn(ctx context.Context) (secret.Bytes, error) {
 	select {
 	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
-		return hung.Call(ctx, k.mount, k.read)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
+	return hung.Call(ctx, nil, func() (secret.Bytes, error) {
+		defer func() { <-k.turn }() // The read keeps its turn even if the caller leaves.
+		return hung.Within(fileTimeout, k.mount, k.read)
+	})
 }
 
 // read returns the key. The caller must wipe it.

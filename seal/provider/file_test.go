@@ -2,6 +2,7 @@ package provider
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -36,6 +37,14 @@ func TestKeyFileOnAHungMount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		for range 3 {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(time.Millisecond, cancel)
+			if _, err := p.Decrypt(ctx, "cluster", "name", nil); !errors.Is(err, context.Canceled) {
+				t.Errorf("a cancelled call returned %v, want its cancellation", err)
+			}
+		}
+
 		var callers sync.WaitGroup
 		for range 3 {
 			callers.Go(func() {
