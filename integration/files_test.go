@@ -183,6 +183,54 @@ func TestFormerSoleVoterWithoutItsLog(t *testing.T) {
 	check(t, roundTrip(background(t), key, first.Client(), others[0].Client()))
 }
 
+// The directory that was left behind is merged whole, but only a backup has the key that its log had.
+func TestBackupBeyondAMergedDirectoryIsReported(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *config.Node) {
+		manySnapshots(10_000)(i, cfg)
+		cfg.Replica = i == 1
+	}})
+	voter, replica := c.Nodes[0], c.Nodes[1]
+	twoSnapshots(t, c, voter)
+	check(t, replica.Stop())
+	restart := func(n *testcluster.Node, backups string) {
+		check(t, n.Stop())
+		n.Config.Raft.SnapshotThreshold, n.Config.Backup.To = 10_000, backups
+		if backups != "" {
+			n.Config.Backup.Schedule = 24 * time.Hour
+		}
+		n.Start()
+		n.Unseal()
+	}
+	restart(voter, "")
+	voter.WaitServing()
+	key := createKey(t, voter.Client(), "only in the log")
+	backups := t.TempDir()
+	restart(voter, backups)
+	var backup []string
+	c.Eventually(time.Minute, "a backup", func(context.Context) error {
+		if backup, _ = filepath.Glob(filepath.Join(backups, "*.backup")); len(backup) == 0 {
+			return notYet("none")
+		}
+		return nil
+	})
+	c.Stop()
+	c.EndInvariants()
+	check(t, os.Remove(logFile(voter)))
+
+	restart(replica, backups)
+	says(t, c, true, "operator failover --unseal --yes")
+	replica.WaitServing()
+	says(t, c, true, "operator snapshot merge --yes --repeat-revocations "+voter.DataDir(), "raft.db")
+	c.Eventually(time.Minute, "advice to merge the backup", func(ctx context.Context) error {
+		if out, _ := command(ctx, t, c, "doctor"); !strings.Contains(out, filepath.Base(backup[0])) {
+			return notYet("%s", out)
+		}
+		return nil
+	})
+	says(t, c, true, "operator snapshot merge --yes "+backup[0], key)
+}
+
 // damageEntry flips a bit in the first or the last entry of a stopped node's log.
 func damageEntry(t *testing.T, n *testcluster.Node, pick func(*bbolt.Cursor) ([]byte, []byte)) {
 	db, err := bbolt.Open(logFile(n), 0o600, nil)

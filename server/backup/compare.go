@@ -73,7 +73,7 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 	known, unsure := s.Keeper.mark(marks{})
 	setBack, _ := v.Revision(fsm.KindRestore, fsm.SetBackID)
 	pauses := slices.DeleteFunc(known.Pauses, func(p span) bool { return p.SetBack != setBack || p.Epoch != v.Epoch() })
-	givenUp := hasGivenUp(v)
+	settled := isFailoverSettled(v)
 	var add, sharedOnly marks
 	var ahead []stored
 	s.protected, s.undecided = map[archive.Name]bool{}, false
@@ -101,7 +101,7 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 			continue
 		case m.Epoch > v.Epoch(): // A node that was left behind must not take this mark along when it rejoins.
 			sharedOnly.Ahead = append(sharedOnly.Ahead, state)
-		case beyond(b), anyHas(pauses, m), givenUp && lostInFailover(v, m):
+		case beyond(b), anyHas(pauses, m), settled && lostInFailover(v, m):
 			add.Ahead = append(add.Ahead, state)
 		default:
 			s.protected[b.Name] = unsure != nil
@@ -135,18 +135,18 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 	return incomplete
 }
 
-// hasGivenUp reports whether nodes that a failover left behind were given up, and no others await a rejoin. Until
-// then a backup should not be merged, because only a rejoin repeats revocations.
-func hasGivenUp(v *fsm.View) (givenUp bool) {
+// isFailoverSettled reports whether a failover left nodes behind, and all were merged or given up. Until then a backup
+// should not be merged, because only a rejoin repeats revocations.
+func isFailoverSettled(v *fsm.View) (found bool) {
 	for _, n := range membership.All(v) {
 		for _, f := range n.FormerStates(v) {
 			if f.Settled == 0 {
 				return false
 			}
-			givenUp = givenUp || f.GivenUp
+			found = true
 		}
 	}
-	return givenUp && v.FailedOver()
+	return found && v.FailedOver()
 }
 
 // lostInFailover reports whether a backup has changes that neither the last failover nor a rejoin has kept.

@@ -107,7 +107,7 @@ type Schedule struct {
 // situation holds everything whose change calls for a look at the store.
 type situation struct {
 	history                     archive.Name // with the start of the period
-	may, leads, givenUp         bool
+	may, leads, settled         bool
 	pause                       fsm.Pause
 	level                       uint32
 	seal, marks, upload, merges uint64
@@ -116,7 +116,7 @@ type situation struct {
 func (s *Schedule) situation(own archive.Name) situation {
 	v := s.Keeper.FSM.View()
 	own.Made = own.Made.Truncate(s.Every)
-	at := situation{history: own, level: v.Level(), merges: s.Keeper.merges.Load(), givenUp: hasGivenUp(v)}
+	at := situation{history: own, level: v.Level(), merges: s.Keeper.merges.Load(), settled: isFailoverSettled(v)}
 	at.may, at.leads = s.MayBackUp()
 	_, held := s.Keeper.stateToBackUp()
 	at.may = at.may && !s.awaitsRelease() && held == nil
