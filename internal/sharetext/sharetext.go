@@ -24,6 +24,8 @@ const (
 // isPlain looks nothing up, so that its time reveals little about a valid share.
 func isPlain(r rune) bool { return ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') }
 
+func inAlphabet(r rune) bool { return isPlain(r) && r != 'b' && r != 'i' && r != 'o' && r != '1' }
+
 // isLayout reports whether a character may come from a line break, a grouping or a quotation.
 func isLayout(r rune) bool {
 	return !isPlain(r) && (unicode.IsSpace(r) || unicode.In(r, unicode.Cf, unicode.Pd, unicode.Pi, unicode.Pf) ||
@@ -51,7 +53,7 @@ func Flaw(share string) string {
 		switch {
 		case length <= len(Prefix) && r != rune(Prefix[length-1]):
 			return fmt.Sprintf("character %d is wrong", length)
-		case length > len(Prefix) && (!isPlain(r) || r == 'b' || r == 'i' || r == 'o' || r == '1'):
+		case length > len(Prefix) && !inAlphabet(r):
 			return fmt.Sprintf("character %d is wrong, because only letters and digits other than b, i, o and 1 "+
 				"can follow the prefix", length)
 		}
@@ -119,8 +121,17 @@ func isSeparator(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRun
 
 func begins(text string) bool { return start.MatchString(text) }
 
-// Resembles reports whether a text may be part of a share, even with a mistyped prefix. A secret access key is shorter.
-func Resembles(text string) bool { return begins(text) || len(Compact(text)) > Length/2 }
+// Resembles reports whether a text may be part of a share, even with a few typing errors. A secret access key is
+// shorter, and addresses and sentences have more characters that no share has.
+func Resembles(text string) bool {
+	rest, others := strings.TrimPrefix(Compact(text), Prefix), 0
+	for _, r := range rest {
+		if !inAlphabet(r) {
+			others++
+		}
+	}
+	return (begins(text) || len(rest) > Length/2) && 10*others < len(rest)
+}
 
 // Cut splits a text after the line that ends its last share, if it has one. If that share is too short, Cut returns it
 // separately as begun, with the number of characters that it lacks.

@@ -67,3 +67,21 @@ func FuzzSplit(f *testing.F) {
 		}
 	})
 }
+
+func TestResembles(t *testing.T) {
+	body := strings.Repeat("qpzry9x8gf", 9)
+	for text, want := range map[string]bool{
+		Prefix + body:         true,
+		Prefix + body[:20]:    true,
+		"1ockstep1" + body:    true,
+		Prefix + body + "o.":  true,
+		"lockstep-1":          false,
+		"lockstep1.8notesfor": false,
+		"https://kms1.example.com:8200/ui/cluster/nodes/overview": false,
+		"arn:aws:iam::000000000000:user/operations/first-holder1": false,
+	} {
+		if got := Resembles(text); got != want {
+			t.Errorf("%s: got %t, want %t", text, got, want)
+		}
+	}
+}
