@@ -14,7 +14,6 @@ import (
 type failingCallers struct {
 	findings  []kms.Finding
 	unchecked []string
-	retry     bool // The search failed for a reason that may pass.
 }
 
 // recentCallers keeps each session's result for up to a minute. The cluster page refreshes itself more often, and the
@@ -43,7 +42,7 @@ func (r *recentCallers) swap(session string, found *failingCallers) *failingCall
 func addFailingCallers(v *visit, s *kms.ClusterStatusAnswer) {
 	session := digest(v.authorization)
 	found := v.door.callers.swap(session, nil)
-	if found == nil || found.retry || !v.isRefresh() {
+	if found == nil || !v.isRefresh() {
 		found = findFailingCallers(v, s.Nodes)
 		v.door.callers.swap(session, found)
 	}
@@ -59,7 +58,6 @@ func findFailingCallers(v *visit, nodes []kms.NodeStatus) *failingCallers {
 	}
 
 	found := &failingCallers{findings: status.Render(findings)}
-	found.retry = err != nil && kms.CodeOf(err).Class() == kms.ClassUnavailable
 	if len(gaps) > 0 {
 		found.unchecked = []string{"Some failing callers: " + strings.TrimSuffix(strings.Join(gaps, " "), ".")}
 	}
