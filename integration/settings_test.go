@@ -212,6 +212,16 @@ func TestRunningNodeWarnsThatItWouldNotStart(t *testing.T) {
 		check(t, os.WriteFile(file, intact, 0o600))
 		mayStop(true)
 	}
+
+	check(t, os.Remove(filepath.Join(n.Dir, "config.yaml")))
+	n.Renew()
+	c.Eventually(30*time.Second, "a warning of the missing file", func(ctx context.Context) error {
+		if h, err := n.Client().Health(ctx); err != nil || !strings.Contains(h.Warning, "--check") {
+			return notYet("%+v, %v", h, err)
+		}
+		return nil
+	})
+	mayStop(true) // A wrapper may write it again.
 }
 
 func TestCheckActsAsTheUserOfTheNode(t *testing.T) {

@@ -29,7 +29,7 @@ type problemWatcher struct {
 	warnings atomic.Pointer[[]codedWarning] // warnings from the last check
 
 	abandonment   abandonment
-	config        atomic.Pointer[configWatch]
+	config        atomic.Pointer[loadConfig]
 	wouldNotStart atomic.Bool
 }
 
