@@ -54,8 +54,8 @@ func connectionsIn(files int, memory, cost int64) int {
 	return min(filesForClients(files, reservedFiles), int(min(memory/2/cost, door.DefaultMaxConnections)))
 }
 
-// minAbandonedRate is how many connections a second must be abandoned for a warning.
-const minAbandonedRate = 2
+// minAbandonedRate is how many connections a second must be abandoned for a warning. Probes stay below it.
+const minAbandonedRate = 10
 
 // abandonment finds out whether most TLS clients keep giving up before their handshake.
 type abandonment struct {

@@ -42,8 +42,8 @@ func TestOnlyLastingAbandonmentWarns(t *testing.T) {
 		{0, 0, watchInterval, false},
 		{5000, 100, watchInterval, false}, // the backlog of a pause
 		{0, 100, watchInterval, false},
-		{30, 0, watchInterval, false}, // too few
-		{30, 0, watchInterval, false},
+		{150, 0, watchInterval, false}, // too few
+		{150, 0, watchInterval, false},
 		{900, 1000, watchInterval, false}, // not most
 		{900, 1000, watchInterval, false},
 		{900, 100, watchInterval, false},
