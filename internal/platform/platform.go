@@ -49,7 +49,10 @@ func MakeDirs(path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	return SyncDir(parent)
+	if err := SyncDir(parent); !errors.Is(err, fs.ErrPermission) { // The parent may be writable, but not readable.
+		return err
+	}
+	return nil
 }
 
 // SyncWithName syncs a file that another process may have created. Where the system tells the file's directory, it
