@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -16,6 +17,7 @@ import (
 const (
 	dialTimeout      = 3 * time.Second
 	handshakeTimeout = 5 * time.Second
+	connectInterval  = time.Second // A load balancer may choose a better node for the next connection.
 )
 
 // transport is the http.RoundTripper of a client without Config.HTTP.
@@ -89,8 +91,8 @@ func (t *transport) RoundTrip(q *http.Request) (*http.Response, error) {
 	return r, err
 }
 
-// host limits a node that is not responding to one handshake at a time. Otherwise a fleet of clients can keep an
-// overloaded node busy with handshakes that they then abandon.
+// host limits a node that is not responding to one handshake at a time, or to one for each connectInterval.
+// Otherwise a fleet of clients can keep an overloaded node busy with handshakes that they then abandon.
 type host struct {
 	silent  atomic.Bool // The last request got no response.
 	attempt atomic.Pointer[connectAttempt]
@@ -98,30 +100,35 @@ type host struct {
 
 // connectAttempt is the one request that may connect to a silent host.
 type connectAttempt struct {
-	done chan struct{}
-	err  error // why it has failed, unless its caller gave up
+	done    chan struct{}   // closed when another request may connect
+	failure context.Context // ends with the reason if the attempt fails, unless its caller gave up
 }
 
 func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Response, error) {
+	var first *connectAttempt // The request waits no longer than this one takes to fail.
 	for h.silent.Load() {
 		other := h.attempt.Load()
 		if other == nil {
-			if own := (&connectAttempt{done: make(chan struct{})}); h.attempt.CompareAndSwap(nil, own) {
-				return h.connect(next, q, own)
+			failure, fail := context.WithCancelCause(context.Background())
+			if own := (&connectAttempt{make(chan struct{}), failure}); h.attempt.CompareAndSwap(nil, own) {
+				return h.connect(next, q, own, fail)
 			}
+			fail(nil)
 			continue
 		}
 
 		if trace := httptrace.ContextClientTrace(q.Context()); trace != nil && trace.GetConn != nil {
 			trace.GetConn(q.URL.Host) // This tells askConnected that the request may move to another node.
 		}
+		first = cmp.Or(first, other)
 		select {
 		case <-other.done:
-			if other.err != nil {
-				return nil, other.err
-			}
+		case <-first.failure.Done():
 		case <-q.Context().Done():
 			return nil, q.Context().Err()
+		}
+		if err := cmp.Or(context.Cause(first.failure), context.Cause(other.failure)); err != nil {
+			return nil, err
 		}
 	}
 
@@ -133,21 +140,22 @@ func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Respons
 }
 
 // connect sends q, and ends the attempt as soon as q has a connection or its dial has ended.
-func (h *host) connect(next http.RoundTripper, q *http.Request, a *connectAttempt) (*http.Response, error) {
-	var once sync.Once
-	end := func(isConnected bool, err error) {
-		once.Do(func() {
-			a.err = err
-			h.silent.Store(!isConnected)
-			h.attempt.Store(nil)
-			close(a.done)
-		})
-	}
+func (h *host) connect(next http.RoundTripper, q *http.Request, a *connectAttempt, fail func(error)) (
+	*http.Response, error) {
+	end := sync.OnceFunc(func() {
+		h.attempt.Store(nil)
+		close(a.done)
+	})
+	time.AfterFunc(connectInterval, end)
 
-	var hasDialed atomic.Bool
-	dialing, dialEnded := context.WithTimeout(context.Background(), dialTimeout+handshakeTimeout)
+	var hasDialed, isConnected atomic.Bool
+	dialing, dialEnded := context.WithCancel(context.Background())
 	trace := &httptrace.ClientTrace{
-		GotConn:          func(httptrace.GotConnInfo) { end(true, nil) },
+		GotConn: func(httptrace.GotConnInfo) {
+			isConnected.Store(true)
+			h.silent.Store(false)
+			end()
+		},
 		ConnectStart:     func(_, _ string) { hasDialed.Store(true) },
 		TLSHandshakeDone: func(tls.ConnectionState, error) { dialEnded() },
 		ConnectDone: func(_, _ string, err error) {
@@ -158,12 +166,13 @@ func (h *host) connect(next http.RoundTripper, q *http.Request, a *connectAttemp
 	}
 
 	r, err := next.RoundTrip(q.WithContext(httptrace.WithClientTrace(q.Context(), trace)))
-	if q.Context().Err() == nil {
-		end(false, err)
+	hasGivenUp := q.Context().Err() != nil
+	if err != nil && !hasGivenUp && !isConnected.Load() {
+		fail(err)
 	}
-	if q.Context().Err() == nil || !hasDialed.Load() {
+	if !hasGivenUp || !hasDialed.Load() {
 		dialEnded()
 	}
-	context.AfterFunc(dialing, func() { end(false, nil) }) // net/http goes on dialing for a caller that gave up.
+	context.AfterFunc(dialing, end) // net/http goes on dialing for a caller that gave up.
 	return r, err
 }
