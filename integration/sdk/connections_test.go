@@ -171,6 +171,10 @@ func TestRenewedClientCertificate(t *testing.T) {
 		}
 		write(cert, old.CertPEM)
 		write(key, old.KeyPEM)
+		caFile := strings.TrimPrefix(env[1], "LOCKSTEP_CACERT=")
+		trusted, err := os.ReadFile(caFile)
+		check(t, err)
+		write(caFile, append(trusted, old.CertPEM...)) // A certificate that is no CA may be trusted too.
 		d := startDriver(t, language, append(env, "LOCKSTEP_CLIENT_CERT="+cert, "LOCKSTEP_CLIENT_KEY="+key)...)
 		shows := func(want string) error {
 			d.want("", encrypt())
@@ -191,7 +195,7 @@ func TestRenewedClientCertificate(t *testing.T) {
 		check(t, shows("old"))
 		write(cert, otherType)
 		keeps("with a certificate for another type of key")
-		check(t, os.Remove(strings.TrimPrefix(env[1], "LOCKSTEP_CACERT="))) // It is read only once.
+		check(t, os.Remove(caFile)) // It is read only once.
 		write(cert, renewed.CertPEM)
 		keeps("with the old key")
 		write(cert, slices.Concat(renewed.CertPEM, ca.CertPEM()[:200]))

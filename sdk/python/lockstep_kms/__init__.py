@@ -510,22 +510,19 @@ class _Node:
         return self.dial(context, timeout)
 
     def dial(self, context: ssl.SSLContext | None, timeout: float) -> http.client.HTTPConnection:
+        connection = (http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=context) if context
+                      else http.client.HTTPConnection(self.host, self.port, timeout=timeout))
+        began = time.monotonic()
         try:
-            sock = socket.create_connection((self.host, self.port), timeout)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            began = time.monotonic()
-            if context:
-                sock = context.wrap_socket(sock, server_hostname=self.host)
+            connection.connect()
         except OSError as error:
             self.dial_error = copy.copy(error)  # The traceback would keep the request's plaintext.
             self.struggles = True
             raise
 
-        if time.monotonic() - began < timeout / 2:
+        took = time.monotonic() - began
+        if took < timeout / 2 or took > 2 * timeout:  # Only the name lookup, which has no limit, takes that long.
             self.struggles = False
-        connection = (http.client.HTTPSConnection(self.host, self.port, context=context) if context
-                      else http.client.HTTPConnection(self.host, self.port))
-        connection.sock = sock
         return connection
 
     def attempt(self, request: _Request) -> Any:
@@ -649,9 +646,14 @@ class _TLS:
         self.paths = [os.path.abspath(path or "") for path in (cert, key)]
         self.files = self.stat() if cert else None
         self.context = _tls_context(cacert, cert, key)
-        self.cas = self.context.get_ca_certs(binary_form=True) if cacert and cert else []
-        if cacert and len(self.cas) != self.context.cert_store_stats()["x509"]:
-            self.files = None  # A new context would lack the trusted certificates that are not CAs.
+        cas = self.context.get_ca_certs(binary_form=True) if cacert and cert else []
+        self.cas: bytes | str = b"".join(cas)
+        if cacert and cert and len(cas) != self.context.cert_store_stats()["x509"]:  # Some are not CAs.
+            if os.path.isfile(cacert):
+                with open(cacert, encoding="ascii", errors="ignore") as file:
+                    self.cas = file.read()
+            else:
+                self.files = None  # A pipe cannot be read again.
 
         self.checked_at = time.monotonic()  # when the latest check began
         self.lock = threading.Lock()
@@ -682,11 +684,11 @@ class _TLS:
         files = self.stat()
         if files and self.files and files[0] == self.files[0] and files != self.files:
             with contextlib.suppress(ValueError):  # The pair may be half written.
-                self.context = _tls_context(None, self.paths[0], self.paths[1], b"".join(self.cas))
+                self.context = _tls_context(None, self.paths[0], self.paths[1], self.cas)
                 self.files = files
 
 
-def _tls_context(cacert: _Path, cert: _Path, key: _Path, cadata: bytes = b"") -> ssl.SSLContext:
+def _tls_context(cacert: _Path, cert: _Path, key: _Path, cadata: bytes | str = b"") -> ssl.SSLContext:
     try:
         context = ssl.create_default_context(cafile=cacert or None, cadata=cadata or None)
     except OSError as error:
