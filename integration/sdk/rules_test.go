@@ -287,6 +287,24 @@ func TestSessionIsSharedAndRenewed(t *testing.T) {
 	})
 }
 
+func TestOneSessionServesTwoNodes(t *testing.T) {
+	t.Parallel()
+	inEach(t, languages, func(t *testing.T, language string) {
+		s := newScript(t, 2)
+		d := s.withRole(t, language)
+		_, first := s.play(d, putSecret("kv/a"))
+		r, got := s.play(d, putSecret("kv/a"), refusal(503, kms.CodeSealed, ""))
+		if r.Code != "" || len(got) != 2 || got[0].node == got[1].node {
+			t.Fatalf("got %q and %v, want success at the other node", r.Code, got)
+		}
+
+		// The logins are not counted, because a slow one is also sent to a second node.
+		if want := first[0].header.Get("Authorization"); got[1].header.Get("Authorization") != want {
+			t.Errorf("the other node got %q, want the first session, %q", got[1].header.Get("Authorization"), want)
+		}
+	})
+}
+
 func TestExpiredSessionIsNotSent(t *testing.T) {
 	t.Parallel()
 	inEach(t, languages, func(t *testing.T, language string) {
