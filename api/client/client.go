@@ -25,7 +25,8 @@
 // node that gave no response, until a health check in the background finds it serving. A read that is slow by nature,
 // such as generating an RSA key pair, searching the audit log or reviewing access, moves on only as a write does.
 //
-// While a node is not responding, only one call at a time connects to it, and the others share its result.
+// While a node is not responding, only one call at a time connects to it, and the others share its result. If that
+// takes a second, another call tries too.
 //
 // With [Config.Site], operations go to the nodes of that site while one of them serves, and otherwise to other sites.
 //
