@@ -28,17 +28,28 @@ var (
 
 // ForTLS is like Metered, and belongs below TLS. It accepts only as fast as the node can work, and drops connections
 // whose client has already given up. A plain HTTP client may close its side after a request, so it needs Metered.
-func (p *Pool) ForTLS(l net.Listener) net.Listener { return p.Metered(screenedListener{l, p}) }
+func (p *Pool) ForTLS(l net.Listener) net.Listener {
+	return p.Metered(&screenedListener{Listener: l, pool: p})
+}
+
+// acceptsPerYield lets a node that is busy with requests answer the checks of load balancers in time. It applies while
+// no client gives up.
+const acceptsPerYield = 8
 
 type screenedListener struct {
 	net.Listener
 	pool *Pool
+	left int // accepts before the next yield
 }
 
-// Accept implements net.Listener.
-func (l screenedListener) Accept() (net.Conn, error) {
+// Accept implements net.Listener, for one caller at a time.
+func (l *screenedListener) Accept() (net.Conn, error) {
 	for {
-		runtime.Gosched() // A backlog stays in the kernel, where a client that leaves costs almost nothing.
+		if l.left == 0 {
+			runtime.Gosched() // A backlog stays in the kernel, where a client that leaves costs almost nothing.
+			l.left = acceptsPerYield
+		}
+		l.left--
 		conn, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
@@ -50,6 +61,7 @@ func (l screenedListener) Accept() (net.Conn, error) {
 		}
 		if hasSent { // The checks of load balancers send nothing.
 			l.pool.abandoned.Add(1)
+			l.left = 0
 		}
 		conn.Close()
 	}

@@ -81,7 +81,22 @@ func TestAcceptingLetsOtherWorkRun(t *testing.T) {
 	for ; left.Load() >= 0; turns++ {
 		runtime.Gosched()
 	}
-	if turns < clients/4 {
-		t.Errorf("other work ran %d times during %d accepts", turns, clients)
+	// With a yield for each accept, a busy node would miss the checks of load balancers.
+	if turns < clients/32 || turns > clients/2 {
+		t.Errorf("other work ran %d times during %d accepts, want about once in eight", turns, clients)
+	}
+}
+
+func TestClientThatHasLeftEndsTheAcceptsOfARound(t *testing.T) {
+	raw, _ := backlog(t)
+	l := &screenedListener{Listener: raw, pool: poolOf(new(10))}
+	conn, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+
+	if got := acceptsPerYield - l.left; got != 1 {
+		t.Errorf("%d connections were accepted since the last yield, want only the one that stayed", got)
 	}
 }
