@@ -102,6 +102,7 @@ type host struct {
 type connectAttempt struct {
 	done    chan struct{}   // closed when another request may connect
 	failure context.Context // ends with the reason if the attempt fails, unless its caller gave up
+	givenUp atomic.Bool
 }
 
 func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Response, error) {
@@ -110,7 +111,8 @@ func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Respons
 		other := h.attempt.Load()
 		if other == nil {
 			failure, fail := context.WithCancelCause(context.Background())
-			if own := (&connectAttempt{make(chan struct{}), failure}); h.attempt.CompareAndSwap(nil, own) {
+			own := &connectAttempt{done: make(chan struct{}), failure: failure}
+			if h.attempt.CompareAndSwap(nil, own) {
 				return h.connect(next, q, own, fail)
 			}
 			fail(nil)
@@ -120,7 +122,9 @@ func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Respons
 		if trace := httptrace.ContextClientTrace(q.Context()); trace != nil && trace.GetConn != nil {
 			trace.GetConn(q.URL.Host) // This tells askConnected that the request may move to another node.
 		}
-		first = cmp.Or(first, other)
+		if first == nil || first.givenUp.Load() {
+			first = other
+		}
 		select {
 		case <-other.done:
 		case <-first.failure.Done():
@@ -166,11 +170,11 @@ func (h *host) connect(next http.RoundTripper, q *http.Request, a *connectAttemp
 	}
 
 	r, err := next.RoundTrip(q.WithContext(httptrace.WithClientTrace(q.Context(), trace)))
-	hasGivenUp := q.Context().Err() != nil
-	if err != nil && !hasGivenUp && !isConnected.Load() {
+	a.givenUp.Store(q.Context().Err() != nil)
+	if err != nil && !a.givenUp.Load() && !isConnected.Load() {
 		fail(err)
 	}
-	if !hasGivenUp || !hasDialed.Load() {
+	if !a.givenUp.Load() || !hasDialed.Load() {
 		dialEnded()
 	}
 	context.AfterFunc(dialing, end) // net/http goes on dialing for a caller that gave up.
