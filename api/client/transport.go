@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -131,8 +130,10 @@ func (h *host) roundTrip(next http.RoundTripper, q *http.Request) (*http.Respons
 		case <-q.Context().Done():
 			return nil, q.Context().Err()
 		}
-		if err := cmp.Or(context.Cause(first.failure), context.Cause(other.failure)); err != nil {
-			return nil, err
+		for _, a := range []*connectAttempt{first, other} {
+			if err := context.Cause(a.failure); err != nil {
+				return nil, err
+			}
 		}
 	}
 
