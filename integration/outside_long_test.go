@@ -78,6 +78,8 @@ type outside struct {
 	front    *frontDoor // of the services
 	caFile   string
 
+	keepsAddresses bool // A running node uses the previous answer while a lookup hangs.
+
 	c                      *testcluster.Cluster
 	key, externalKey, role string
 }
@@ -118,6 +120,7 @@ func (o *outside) services() func(condition) {
 func (o *outside) dns() func(condition) {
 	resolver, collector := o.useServices(), newFrontDoor(o.t, "")
 	o.sink = "syslog+tcp://" + collector.named("logs.test")
+	o.keepsAddresses = o.fault == isHung
 	return func(to condition) {
 		resolver.set(to)
 		if to != isUp { // Open connections need no DNS.
@@ -174,7 +177,13 @@ func (o *outside) play(set func(condition)) {
 
 	o.t.Log("while the nodes run")
 	set(o.fault)
-	o.checkFails(o.c.Nodes)
+	if o.keepsAddresses {
+		o.issuer.Rotate()
+		o.onEach("logs in", o.c.Nodes, o.logsIn)
+		o.checkServes(o.c.Nodes)
+	} else {
+		o.checkFails(o.c.Nodes)
+	}
 	set(isUp)
 	o.checkWorks(time.Now())
 
