@@ -27,7 +27,7 @@ func (in *incident) awaitStall() (step string) {
 	leader := in.c.Leader()
 	in.c.Net.DropLarger(5000) // more than a handshake
 	begun := time.Now()
-	in.putLarge("large", 6000)
+	in.putLarge("large", 30_000) // A new TLS connection would carry a smaller one in short records.
 	in.wantMetric(leader, `lockstep_health_warning{code="writes_stalled"} 1`)
 	if took := time.Since(begun); took > time.Minute {
 		in.t.Errorf("got the warning after %v, want it within a minute", took)
