@@ -222,6 +222,8 @@ func TestRunningNodeWarnsThatItWouldNotStart(t *testing.T) {
 		return nil
 	})
 	mayStop(true) // A wrapper may write it again.
+	check(t, os.WriteFile(n.Config.PeerTLS.KeyFile, []byte("hunter2\n"), 0o600))
+	mayStop(false)
 }
 
 func TestCheckActsAsTheUserOfTheNode(t *testing.T) {

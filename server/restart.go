@@ -28,14 +28,17 @@ func (w *problemWatcher) checkRestart() []warning {
 	if load := w.config.Load(); load != nil {
 		cfg, err = (*load)()
 	}
-	isGone := errors.Is(err, fs.ErrNotExist) // A wrapper may write the file for each start, and then delete it.
 	hasChanged := err != nil || !reflect.DeepEqual(cfg, w.node.cfg)
+	isGone := errors.Is(err, fs.ErrNotExist)
+	if isGone { // A wrapper may write the file for each start, and then delete it.
+		cfg, err = w.node.cfg, nil
+	}
 	if err == nil {
 		_, err = readFiles(cfg)
 	}
 
-	w.wouldNotStart.Store(err != nil && !isGone)
-	if err == nil || !hasChanged { // Certificates have warnings of their own.
+	w.wouldNotStart.Store(err != nil)
+	if (err == nil && !isGone) || !hasChanged { // Certificates have warnings of their own.
 		return nil
 	}
 	return []warning{{text: "the configuration file would no longer start this node: do not restart it until " +
