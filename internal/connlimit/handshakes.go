@@ -32,14 +32,18 @@ func (p *Pool) ForTLS(l net.Listener) net.Listener {
 	return p.Metered(&screenedListener{Listener: l, pool: p})
 }
 
-// acceptsPerYield lets a node that is busy with requests answer the checks of load balancers in time. It applies while
-// no client gives up.
-const acceptsPerYield = 8
+// A port accepts one connection per yield, so that a handshake ends soon after it begins. A yield behind many requests
+// takes long, so the port then accepts more. Otherwise it would miss the checks of load balancers.
+const (
+	requestsPerAccept = 16
+	maxAccepts        = 8 // between two yields
+)
 
 type screenedListener struct {
 	net.Listener
-	pool *Pool
-	left int // accepts before the next yield
+	pool   *Pool
+	left   uint64 // accepts before the next yield
+	served uint64 // pool.served at the last yield
 }
 
 // Accept implements net.Listener, for one caller at a time.
@@ -47,7 +51,9 @@ func (l *screenedListener) Accept() (net.Conn, error) {
 	for {
 		if l.left == 0 {
 			runtime.Gosched() // A backlog stays in the kernel, where a client that leaves costs almost nothing.
-			l.left = acceptsPerYield
+			served := l.pool.served.Load()
+			l.left = min(1+(served-l.served)/requestsPerAccept, maxAccepts)
+			l.served = served
 		}
 		l.left--
 		conn, err := l.Listener.Accept()
@@ -61,7 +67,6 @@ func (l *screenedListener) Accept() (net.Conn, error) {
 		}
 		if hasSent { // The checks of load balancers send nothing.
 			l.pool.abandoned.Add(1)
-			l.left = 0
 		}
 		conn.Close()
 	}

@@ -43,6 +43,7 @@ type Pool struct {
 	handshakes *fairqueue.Set // see AwaitHandshake
 
 	begun, abandoned atomic.Uint64 // see Stats
+	served           atomic.Uint64 // requests after which the connection stayed open
 	failures         handshakeFailures
 
 	mu                    sync.Mutex // guards the remaining fields
@@ -247,6 +248,7 @@ func (p *Pool) Serving(conn net.Conn) {
 
 // Idle notes that the response has been sent.
 func (p *Pool) Idle(conn net.Conn) {
+	p.served.Add(1)
 	endMessage(conn)
 	p.set(conn, idle, anonymous)
 }

@@ -66,37 +66,32 @@ func (l busyListener) Accept() (net.Conn, error) {
 	return new(fakeConn), nil
 }
 
-func TestAcceptingLetsOtherWorkRun(t *testing.T) {
+// turnsDuring returns how often other work runs while a port accepts clients. Each turn serves a number of requests.
+func turnsDuring(clients, requests int) (turns int) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	const clients = 1000
 	var left atomic.Int64
-	left.Store(clients)
-	l := poolOf(new(clients)).ForTLS(busyListener{left: &left})
+	left.Store(int64(clients))
+	p := poolOf(&clients)
+	l := p.ForTLS(busyListener{left: &left})
 	go func() {
 		for _, err := l.Accept(); err == nil; _, err = l.Accept() {
 		}
 	}()
 
-	turns := 0
-	for ; left.Load() >= 0; turns++ {
+	for conn := new(fakeConn); left.Load() >= 0; turns++ {
+		for range requests {
+			p.Idle(conn)
+		}
 		runtime.Gosched()
 	}
-	// With a yield for each accept, a busy node would miss the checks of load balancers.
-	if turns < clients/32 || turns > clients/2 {
-		t.Errorf("other work ran %d times during %d accepts, want about once in eight", turns, clients)
-	}
+	return turns
 }
 
-func TestClientThatHasLeftEndsTheAcceptsOfARound(t *testing.T) {
-	raw, _ := backlog(t)
-	l := &screenedListener{Listener: raw, pool: poolOf(new(10))}
-	conn, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-
-	if got := acceptsPerYield - l.left; got != 1 {
-		t.Errorf("%d connections were accepted since the last yield, want only the one that stayed", got)
+func TestAcceptsTakeTurnsWithRequests(t *testing.T) {
+	const clients = 1000
+	for requests, accepts := range map[int]int{0: 1, 3 * requestsPerAccept: 4, 1000: maxAccepts} {
+		if got, want := turnsDuring(clients, requests), clients/accepts; got < want*2/3 || got > want*3/2 {
+			t.Errorf("with %d requests a turn, other work ran %d times, want about %d", requests, got, want)
+		}
 	}
 }
