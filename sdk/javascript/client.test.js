@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import dns from "node:dns";
 import { once } from "node:events";
 import http, { createServer } from "node:http";
 import { createRequire } from "node:module";
@@ -214,6 +215,12 @@ test("a response that never ends the request times out", async (t) => {
   const node = await mock(t, (request) => request.socket.write(upgrade));
   const mocked = new Client({ addr: node.url, sessionToken: "t", timeoutMs: 200, retryForMs: 0 });
   await assert.rejects(mocked.call("POST", "/v1/random"), { code: "unavailable" });
+});
+
+test("timeoutMs also limits a lookup", { timeout: 10_000 }, async (t) => {
+  t.mock.method(dns, "lookup", freeze);
+  const mocked = new Client({ addr: "http://hung.test", sessionToken: "t", timeoutMs: 200, retryForMs: 0 });
+  await assert.rejects(mocked.call("POST", "/v1/random"), { code: "unavailable", message: /timed out/ });
 });
 
 test("an aborted call", async (t) => {

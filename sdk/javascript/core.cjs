@@ -620,6 +620,7 @@ class Request {
     this.slow = seconds > 3;
     this.timeoutMs = timeoutMs || seconds * 1000;
     this.connectTimeoutMs = timeoutMs || 1000;
+    this.limitIncludesLookup = Boolean(timeoutMs);
   }
 }
 
@@ -754,8 +755,8 @@ class Node {
 
         // A name that never resolves must not delay the next node.
         const awaitsLookup = !builtin.net.isIP(host) && (request.isLastNode || this.resolvesSlowly);
-        limitTo(awaitsLookup ? LONGEST_LOOKUP : request.connectTimeoutMs);
-        socket.once("lookup", () => ended || limitTo(request.connectTimeoutMs));
+        limitTo(awaitsLookup && !request.limitIncludesLookup ? LONGEST_LOOKUP : request.connectTimeoutMs);
+        socket.once("lookup", () => ended || request.limitIncludesLookup || limitTo(request.connectTimeoutMs));
         socket.prependOnceListener(transport === builtin.https ? "secureConnect" : "connect", send);
       }).on("response", (incoming) => {
         /** @type {Buffer[]} */

@@ -20,7 +20,7 @@ export interface Settings {
   site?: "";
   /** Not supported. */
   profile?: "";
-  /** Replaces the time limits of each attempt. */
+  /** Replaces the time limits of each attempt. The limit for connecting then includes the DNS lookup. */
   timeoutMs?: number;
   /** How long a call keeps trying. The default is 10,000. */
   retryForMs?: number;
