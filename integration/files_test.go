@@ -351,6 +351,11 @@ func TestPaperShares(t *testing.T) {
 
 	c.Shares[1] = c.Shares[1][:36] + "1" + c.Shares[1][37:]
 	says(t, c, false, "operator unseal", "Entry 2 failed", "character 37 is wrong", "Entry 5 is share 5, and is valid")
+
+	c.Shares[2] = c.Shares[2][:20] + strings.Repeat("?", 12) + c.Shares[2][32:]
+	says(t, c, false, "operator unseal", "Entry 2 failed", "begins like a key share")
+	c.Shares = slices.Delete(c.Shares, 1, 2)
+	says(t, c, true, "operator unseal", "1, 4, 5 (of 5)", "begins like a key share")
 }
 
 func TestIrreplaceableOutputIsSynced(t *testing.T) {

@@ -133,6 +133,9 @@ func Resembles(text string) bool {
 	return (begins(text) || len(rest) > Length/2) && 10*others < len(rest)
 }
 
+// IsGarbled reports whether a long text begins like a share, but has too many wrong characters to resemble one.
+func IsGarbled(text string) bool { return begins(text) && len(text) > Length/2 && !Resembles(text) }
+
 // Cut splits a text after the line that ends its last share, if it has one. If that share is too short, Cut returns it
 // separately as begun, with the number of characters that it lacks.
 func Cut(text string) (shares, begun, rest string, lacks int) {

@@ -107,6 +107,11 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 // checkShares submits every share to an unsealed node, which only verifies it. It returns the first error.
 func (a commands) checkShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
 	shares []kms.SensitiveString, result *unsealResult) (first error) {
+	const garbled = "Some text begins like a key share, but has many characters that no share has. It was not checked."
+	hasGarbled := slices.ContainsFunc(shares[1:], func(word kms.SensitiveString) bool {
+		return sharetext.IsGarbled(string(word))
+	})
+
 	// The saved output of init has other words too.
 	isOther := func(word kms.SensitiveString) bool { return !sharetext.Resembles(string(word)) }
 	shares = append(shares[:1], slices.DeleteFunc(shares[1:], isOther)...)
@@ -135,6 +140,11 @@ func (a commands) checkShares(ctx context.Context, c *client.Client, r client.Un
 		if rest := len(shares) - len(verdicts); rest > 0 {
 			a.Say("Not checked: " + text.Count(rest, "entry") + ".")
 		}
+	}
+	if hasGarbled && first != nil {
+		a.Say(garbled) // A command that fails prints no warnings.
+	} else if hasGarbled {
+		a.Warn(garbled)
 	}
 	return first
 }
