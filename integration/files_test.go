@@ -192,6 +192,7 @@ func TestBackupBeyondAMergedDirectoryIsReported(t *testing.T) {
 	}})
 	voter, replica := c.Nodes[0], c.Nodes[1]
 	twoSnapshots(t, c, voter)
+	twoSnapshots(t, c, replica) // Without one, it cannot be unsealed before the failover.
 	check(t, replica.Stop())
 	restart := func(n *testcluster.Node, backups string) {
 		check(t, n.Stop())
