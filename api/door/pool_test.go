@@ -97,3 +97,31 @@ func TestOneAddressMayUseWhatIsFree(t *testing.T) {
 		}
 	})
 }
+
+// The pool orders its evictions and paces its accepts by the requests that have ended, on a door without HTTP too.
+func TestAnsweredMessageEndsItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := New(Config{MaxConnections: func() int { return 1 }})
+		network := simnet.New(1)
+		go d.Serve(t.Context(), network.Listen("10.0.0.1:5696"), func(c *Conn) {
+			admission := c.AdmitMessage(1)
+			admission.Release()
+			c.Send([]byte("a"))
+			io.Copy(io.Discard, c)
+		})
+		t.Cleanup(func() { <-time.After(2 * stopGrace) })
+
+		for i := range 2 {
+			conn, err := network.Dial(t.Context(), "10.0.0.2", "10.0.0.1:5696")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			io.WriteString(conn, "q")
+			if _, err := conn.Read(make([]byte, 1)); err != nil {
+				t.Fatalf("connection %d was not served: %v", i+1, err)
+			}
+			synctest.Wait()
+		}
+	})
+}
