@@ -32,7 +32,7 @@ func TestFullChecksResume(t *testing.T) {
 
 // privateModule has tests that say who runs them, and what they may do.
 var privateModule = map[string]string{
-	"go.mod":     "module sample\ngo 1.26",
+	"go.mod":     "module sample\ngo 1.27",
 	"lib/lib.go": "package lib",
 	"sample_test.go": `package sample
 		import ("os"; "os/exec"; "testing"; _ "sample/lib")

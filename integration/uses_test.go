@@ -7,6 +7,7 @@ import (
 	"crypto/ecdh"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/mldsa"
 	"crypto/mlkem"
 	"crypto/rand"
 	"crypto/rsa"
@@ -132,7 +133,7 @@ func checkSign(ctx context.Context, nodes nextClient, key string, a kms.SigningA
 	return nil
 }
 
-// verifiedOutside verifies with the standard library, which has no secp256k1 and no ML-DSA.
+// verifiedOutside verifies with the standard library, which has no secp256k1.
 func verifiedOutside(of any, a kms.SigningAlgorithm, message, signature []byte) bool {
 	hash := crypto.SHA256
 	switch {
@@ -157,6 +158,8 @@ func verifiedOutside(of any, a kms.SigningAlgorithm, message, signature []byte) 
 			return ed25519.VerifyWithOptions(k, digest, signature, &ed25519.Options{Hash: crypto.SHA512}) == nil
 		}
 		return ed25519.Verify(k, message, signature)
+	case *mldsa.PublicKey:
+		return mldsa.Verify(k, message, signature, nil) == nil
 	}
 	return len(of.([]byte)) > 0
 }

@@ -21,7 +21,7 @@ jobs:
     # The tests use Debian 12's packages. They need privileges for network namespaces and kernel keyrings, and an init
     # process that reaps the nodes that they kill. Simulated nodes keep their data in /dev/shm, by default 64 MB.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --shm-size 2g
     steps:
       - uses: actions/checkout@v6
@@ -38,5 +38,5 @@ jobs:
     steps:
       - uses: golang/govulncheck-action@v1
         with:
-          go-version-input: "1.26"
+          go-version-input: "1.27"
           check-latest: true # Older patch releases have known vulnerabilities in the standard library.

@@ -25,7 +25,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false # Other workflows write to the cache.
       - run: bash deploy/release.sh
@@ -47,7 +47,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container: # ci.yml explains these options.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --shm-size 2g
     env:
       CI: "true"
@@ -80,7 +80,7 @@ jobs:
         run: diff -r first second && cd first/dist && sha256sum --check SHA256SUMS
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - run: go install github.com/google/go-containerregistry/cmd/crane@v0.22.1
       - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2

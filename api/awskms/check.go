@@ -2,10 +2,9 @@ package awskms
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"reflect"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/validate"

@@ -1,12 +1,11 @@
 package awskms
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"net/http"
 	"reflect"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/api/door"

@@ -2,13 +2,12 @@ package awskms
 
 import (
 	"encoding/base64"
+	"encoding/json/v2"
 	"fmt"
 	"reflect"
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )

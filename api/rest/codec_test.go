@@ -2,10 +2,9 @@ package rest
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/lockstep-kms/lockstep/kms"
 )

@@ -2,14 +2,13 @@ package vault
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"errors"
 	"iter"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"

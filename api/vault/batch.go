@@ -3,10 +3,9 @@ package vault
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"net/http"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/crypto"

@@ -3,13 +3,12 @@ package vault
 import (
 	"bytes"
 	"encoding/hex"
+	"encoding/json/jsontext"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
 )

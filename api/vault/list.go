@@ -2,10 +2,9 @@ package vault
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"iter"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"

@@ -17,12 +17,12 @@ package xks
 
 import (
 	"context"
+	"encoding/json/v2"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/gorilla/mux"
 
 	"github.com/lockstep-kms/lockstep/api/aws"

@@ -1,12 +1,11 @@
 package policy
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // These are the limits on a document.

@@ -13,7 +13,7 @@ import (
 
 // sample is a module whose tests miss the upper bound of Valid, and never reach Unused.
 var sample = map[string]string{
-	"go.mod":     "module " + strings.TrimSuffix(module, "/") + "\ngo 1.26\n",
+	"go.mod":     "module " + strings.TrimSuffix(module, "/") + "\ngo 1.27\n",
 	keptFile:     keptHeader,
 	trusted.Page: "| subject | packages |\n|---|---|\n| all | `core` |\n\nNot `this`.\n",
 	"core/a.go": `package core

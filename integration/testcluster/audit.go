@@ -2,10 +2,9 @@ package testcluster
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"io"
 	"os"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // checkAuditNames fails the test if an object in an audit record has a name twice, which encoding/json would hide. It

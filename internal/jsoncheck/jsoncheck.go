@@ -4,12 +4,11 @@ package jsoncheck
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // UTF8 returns an error that names the first line which is not UTF-8.

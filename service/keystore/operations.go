@@ -20,12 +20,12 @@ const algorithm = "AES_GCM"
 
 // request is the body of any request. What the specification calls plaintext is an inner ciphertext here.
 type request struct {
-	Call       Call   `json:"requestMetadata"`
-	Algorithm  string `json:"encryptionAlgorithm,omitempty"`
-	Integrity  string `json:"ciphertextDataIntegrityValueAlgorithm,omitempty"`
-	AAD        []byte `json:"additionalAuthenticatedData,omitempty"`
-	Plaintext  []byte `json:"plaintext,omitempty"`
-	outerLayer `json:",inline"`
+	Call      Call   `json:"requestMetadata"`
+	Algorithm string `json:"encryptionAlgorithm,omitempty"`
+	Integrity string `json:"ciphertextDataIntegrityValueAlgorithm,omitempty"`
+	AAD       []byte `json:"additionalAuthenticatedData,omitempty"`
+	Plaintext []byte `json:"plaintext,omitempty"`
+	outerLayer
 }
 
 type outerLayer struct {
@@ -97,8 +97,8 @@ func (c *Client) CheckKey(call Call) error {
 // vouches that exactly these bytes decrypt.
 func (c *Client) Encrypt(call Call, aad, inner []byte) (material.OuterLayer, error) {
 	var a struct {
-		outerLayer `json:",inline"`
-		Integrity  []byte `json:"ciphertextDataIntegrityValue"`
+		outerLayer
+		Integrity []byte `json:"ciphertextDataIntegrityValue"`
 	}
 	q := request{Call: call, Algorithm: algorithm, Integrity: "SHA_256", AAD: aad, Plaintext: inner}
 	err := c.do(opEncrypt, q, &a, func() *Error {

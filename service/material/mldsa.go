@@ -1,8 +1,10 @@
 package material
 
 import (
+	"crypto"
+
+	// crypto/mldsa refuses every key with the certified FIPS module, which releases have. This module also works there.
 	"filippo.io/mldsa"
-	"filippo.io/mldsa/mldsacrypto"
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -62,7 +64,7 @@ func (k *mldsaKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []byt
 		if err := checkMu(message); err != nil {
 			return nil, err
 		}
-		return k.key.Sign(nil, message, mldsacrypto.MLDSAMu)
+		return k.key.Sign(nil, message, crypto.MLDSAMu)
 	default:
 		return nil, errMessageType(a, t)
 	}

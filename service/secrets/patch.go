@@ -2,9 +2,8 @@ package secrets
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"maps"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"

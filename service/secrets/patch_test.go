@@ -2,10 +2,9 @@ package secrets
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"reflect"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // mergePatch is the algorithm of RFC 7396, on decoded values.

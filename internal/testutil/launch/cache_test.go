@@ -10,7 +10,7 @@ import (
 )
 
 var smallModule = map[string]string{
-	"go.mod": "module github.com/lockstep-kms/lockstep\n\ngo 1.26\n",
+	"go.mod": "module github.com/lockstep-kms/lockstep\n\ngo 1.27\n",
 	"cmd/main.go": `package main
 		import "github.com/lockstep-kms/lockstep/lib"
 		func main() { print(lib.Text) }`,
