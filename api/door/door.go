@@ -299,7 +299,8 @@ func checkPath(q *http.Request) error {
 func (d *Door) Server(h http.Handler) *http.Server {
 	return &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout,
 		IdleTimeout: idleTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: headerLimit, ConnState: d.track,
-		ConnContext: withConn, DisableGeneralOptionsHandler: true, ErrorLog: log.New(errorLog{d.log}, "", 0)}
+		ConnContext: withConn, DisableGeneralOptionsHandler: true, ErrorLog: log.New(errorLog{d.log}, "", 0),
+		MaxHeaderValueCount: headerLimit} // Only their size limits headers. The default is 500 fields.
 }
 
 // Lean wraps l in a lean.Listener, which serves simple HTTP/1.1 requests faster than net/http does. The listener may

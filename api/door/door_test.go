@@ -186,6 +186,26 @@ func TestUnreadable(t *testing.T) {
 	}
 }
 
+// The only limit on headers is their size. By default, net/http also refuses more than 500 fields.
+func TestManyHeaderFields(t *testing.T) {
+	_, s := start(t, Config{})
+	for fields, want := range map[int]int{
+		headerLimit / 8: http.StatusOK,
+		headerLimit:     http.StatusRequestHeaderFieldsTooLarge,
+	} {
+		q, _ := http.NewRequest("GET", s.URL+"/v1/echo/a", nil)
+		q.Header["A"] = make([]string, fields)
+		r, err := s.Client().Do(q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Body.Close()
+		if r.StatusCode != want {
+			t.Errorf("%d fields: status %d, want %d", fields, r.StatusCode, want)
+		}
+	}
+}
+
 func TestMethods(t *testing.T) {
 	_, s := start(t, Config{})
 	got, e := sendRaw(t, s, strings.Replace(get("/v1/echo/a"), "GET", "PATCH", 1))
