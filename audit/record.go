@@ -2,11 +2,11 @@ package audit
 
 import (
 	"crypto/tls"
-	"encoding/hex"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
+	"uuid"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/internal/text"
@@ -483,16 +483,9 @@ func utc(t time.Time) time.Time {
 	return t
 }
 
-func appendUUID(b []byte, id [16]byte) []byte {
-	b = hex.AppendEncode(b, id[0:4])
-	b = append(b, '-')
-	b = hex.AppendEncode(b, id[4:6])
-	b = append(b, '-')
-	b = hex.AppendEncode(b, id[6:8])
-	b = append(b, '-')
-	b = hex.AppendEncode(b, id[8:10])
-	b = append(b, '-')
-	return hex.AppendEncode(b, id[10:16])
+func appendUUID(b []byte, id uuid.UUID) []byte {
+	b, _ = id.AppendText(b) // It never fails.
+	return b
 }
 
 // Texts returns Pairs from alternating names and values. It skips empty values, and returns nil if all are empty.

@@ -3,6 +3,7 @@ package kms
 import (
 	"encoding/hex"
 	"strings"
+	"uuid"
 )
 
 // ARN returns the Amazon resource name of resource ("key/ID" or "alias/NAME") in scope.
@@ -102,16 +103,7 @@ var lowerHex = func() (values [256]byte) {
 func KeyIDFromBytes(b [16]byte) string { return UUID(b) }
 
 // UUID formats 16 bytes in the text form of RFC 9562.
-func UUID(b [16]byte) string {
-	var s [uuidLength]byte
-	hex.Encode(s[0:8], b[0:4])
-	hex.Encode(s[9:13], b[4:6])
-	hex.Encode(s[14:18], b[6:8])
-	hex.Encode(s[19:23], b[8:10])
-	hex.Encode(s[24:36], b[10:16])
-	s[8], s[13], s[18], s[23] = '-', '-', '-', '-'
-	return string(s[:])
-}
+func UUID(b [16]byte) string { return uuid.UUID(b).String() }
 
 // MultiRegionIDFromBytes formats 16 bytes as the id of a multi-Region key.
 func MultiRegionIDFromBytes(b [16]byte) string { return multiRegionPrefix + hex.EncodeToString(b[:]) }

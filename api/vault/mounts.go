@@ -5,13 +5,13 @@ import (
 	"crypto/sha256"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -80,7 +80,7 @@ func uuidOf(accessor string) string {
 	id := sha256.Sum256([]byte(accessor))
 	id[6] = id[6]&0x0f | 0x80
 	id[8] = id[8]&0x3f | 0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
+	return uuid.UUID(id[:16]).String()
 }
 
 func describeMount(m *kms.MountAnswer) object {

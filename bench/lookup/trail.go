@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"time"
+	"uuid"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/chain"
@@ -45,10 +46,7 @@ func eventIDBytes(i int) (id [16]byte) {
 	return id
 }
 
-func eventID(i int) string {
-	b := eventIDBytes(i)
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-}
+func eventID(i int) string { return uuid.UUID(eventIDBytes(i)).String() }
 
 // skewedRandom returns a random number below n, with a strong bias towards small numbers.
 func skewedRandom(r *rand.Rand, n int) int {

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"maps"
 	"strconv"
+	"uuid"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
@@ -294,9 +295,7 @@ func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	var id [16]byte
-	rand.Read(id[:])
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // version 4 UUID
+	id := uuid.NewV4()
 	now := r.LogNow()
 	k := &kms.Key{
 		Schema: 1, Scope: r.Scope, ID: kms.KeyIDFromBytes(id),

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"reflect"
 	"slices"
+	"uuid"
 
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -30,14 +31,10 @@ func generate(bytes int) *kms.Object {
 
 // admit gives a new object its id in a scope, if the account has room for it.
 func admit(r *gate.Request, scope string, o *kms.Object) error {
-	var raw [16]byte
-	rand.Read(raw[:])
-	raw[6] = raw[6]&0x0f | 0x40
-	raw[8] = raw[8]&0x3f | 0x80
 	o.Schema = 1
 	o.Account = r.Scope.Account
 	o.Scope = scope
-	o.ID = kms.UUID(raw)
+	o.ID = uuid.NewV4().String()
 	if o.ImportedID != "" {
 		o.ID = derivedID(scope, o.ImportedID)
 	}

@@ -3,10 +3,10 @@ package volumecmd
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
+	"uuid"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -124,11 +124,8 @@ func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (
 		return nil, err
 	}
 	defer v.lock.Close()
-	var id [16]byte
-	rand.Read(id[:])
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // UUID version 4
-	uuid := kms.UUID(id)
-	k, err := v.generate(ctx, key, uuid, "0")
+	id := uuid.NewV4().String()
+	k, err := v.generate(ctx, key, id, "0")
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +139,7 @@ func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (
 		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, so it was not changed", v.path, mapperDir, name))
 	}
 	args := []string{"luksFormat", v.path, "--batch-mode", "--type=luks2", "--cipher=aes-xts-plain64", "--key-size=512",
-		"--key-file=-", "--key-slot=" + k.slot, "--uuid=" + uuid, "--label=" + labelPrefix + cmp.Or(name, uuid)}
+		"--key-file=-", "--key-slot=" + k.slot, "--uuid=" + id, "--label=" + labelPrefix + cmp.Or(name, id)}
 	if err := v.run(k.passphrase, append(args, noStretching...)...); err != nil {
 		return nil, err
 	}
