@@ -12,7 +12,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -83,7 +82,7 @@ const (
 func IsPath(name string) bool {
 	parts := strings.Split(name, "/")
 	return !slices.ContainsFunc(parts, func(p string) bool { return p == "" || p == "." || p == ".." }) &&
-		utf8.ValidString(name) && !strings.ContainsFunc(name, func(c rune) bool { return !unicode.IsPrint(c) })
+		utf8.ValidString(name) && validate.IsPrintable(name)
 }
 
 func parseName(r *gate.Request, member, name string) error {

@@ -46,7 +46,16 @@ func pattern(model string) *Pattern {
 	return &Pattern{model, onFirstUse(`\A(?:` + codePoint.ReplaceAllString(model, `\x{$1}`) + `)\z`)}
 }
 
-func (p *Pattern) matches(text string) bool { return p == nil || p.expression().MatchString(text) }
+func (p *Pattern) matches(text string) bool {
+	if p == nil {
+		return true
+	}
+	// Classes such as \p{L} must not grow with Go's version of Unicode.
+	if strings.Contains(p.source, `\p{`) && strings.ContainsFunc(text, isUnassigned) {
+		return false
+	}
+	return p.expression().MatchString(text)
+}
 
 // Named returns the shape with the given name. It panics if there is no such shape, which only a mistake in a tag can
 // cause.
