@@ -3,6 +3,11 @@
 
 //go:debug fips140=off
 
+// On macOS and Windows, SSL_CERT_FILE and SSL_CERT_DIR must not replace the system's trust store. Earlier releases
+// ignore them there, so a user may have set them for other programs.
+
+//go:debug x509sslcertoverrideplatform=0
+
 // Command lockstep is the whole product in one binary: the node, the operator's tools and a client. Its commands are
 // thin wrappers that read flags, call package server or package client, and print the result.
 package main
