@@ -154,12 +154,8 @@ func ParseImport(spec kms.KeySpec, plain []byte) (secret.Bytes, error) {
 	}
 	defer p.wipe()
 	if r, ok := p.(*rsaKey); ok {
-		for _, prime := range r.key.Primes {
-			// Parsing checks that the numbers are consistent, but not that the factors are prime. This runs the
-			// Baillie-PSW test.
-			if !prime.ProbablyPrime(0) {
-				return nil, errImport(spec, errors.New("a factor of the RSA modulus is not prime"))
-			}
+		if err := r.checkImported(); err != nil {
+			return nil, errImport(spec, err)
 		}
 	}
 	return p.encode()

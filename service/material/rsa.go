@@ -76,6 +76,19 @@ func parseAnyRSA(der []byte) (*rsaKey, error) {
 	return nil, err
 }
 
+// checkImported makes the checks that parsing leaves out.
+func (k *rsaKey) checkImported() error {
+	for _, prime := range k.key.Primes {
+		if !prime.ProbablyPrime(0) { // the Baillie-PSW test
+			return errors.New("a factor of the RSA modulus is not prime")
+		}
+	}
+	// The certified FIPS module ignores the private exponent of a key with CRT values. Other builds check it, and could
+	// not open such a key.
+	withoutCRT := rsa.PrivateKey{PublicKey: k.key.PublicKey, D: k.key.D, Primes: k.key.Primes}
+	return withoutCRT.Validate()
+}
+
 func (k *rsaKey) encode() (secret.Bytes, error) { return x509.MarshalPKCS8PrivateKey(k.key) }
 
 func (k *rsaKey) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(&k.key.PublicKey) }
