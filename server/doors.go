@@ -88,9 +88,12 @@ func mountOperationDoors(router *mux.Router, d *door.Door, cfg config.Node, vers
 	named func(host string) bool) *rest.Door {
 	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
 	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})
+	keys := awskms.New(edge)
 	router.MatcherFunc(door.Path("/")).Handler(d.Methods(
-		map[string]http.HandlerFunc{http.MethodPost: awsDispatcher(awskms.New(edge), awsquery.New(edge, cfg.Regions))}))
-	operations.Mount(router) // Routes are tried in order, so these come after the single AWS route.
+		map[string]http.HandlerFunc{http.MethodPost: awsDispatcher(keys, awsquery.New(edge, cfg.Regions))}))
+	operations.Mount(router) // Routes are tried in order, so these come after the main AWS route.
+	router.MatcherFunc(door.Path(awskms.CBORPath)).Handler(d.Methods(
+		map[string]http.HandlerFunc{http.MethodPost: keys.ServeCBOR}))
 	xks.New(xks.Config{Edge: edge, Regions: cfg.Regions, Version: version}).Mount(router)
 	return operations
 }

@@ -1,6 +1,7 @@
 package awskms
 
 import (
+	"cmp"
 	"encoding/json/v2"
 	"errors"
 	"net/http"
@@ -88,10 +89,15 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	if names := q.Header[targetHeader]; len(names) == 1 {
 		a = d.actions[names[0]]
 	}
+	d.serve(w, q, a, awsJSON{})
+}
+
+// serve serves a request for an action, which is nil if the request names none.
+func (d *Door) serve(w http.ResponseWriter, q *http.Request, a *action, p protocol) {
 	if a == nil {
 		d.edge.Refused(kmsAPI.scope.Name, kms.CodeNotFound)
-		d.edge.Write(w, q, http.StatusBadRequest, contentType, nil, nil, kmsAPI.errorBody("UnknownOperationException",
-			""))
+		body := p.encodeError(&kmsAPI, "UnknownOperationException", "")
+		d.edge.Write(w, q, http.StatusBadRequest, p.contentType(), nil, nil, body)
 		return
 	}
 	in := d.edge.Admit(w, q)
@@ -99,30 +105,31 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	in.Expect(a.operation)
 	r := aws.Request{Operation: a.operation}
 	if in.Refusal() == nil {
-		r.Request, r.Malformed = a.decodeRequest(in.Body)
+		r.Request, r.Malformed = p.decode(a, in.Body)
 	}
 	result, err := d.edge.Do(w, q, in, &a.api.scope, r)
 	if err != nil {
-		d.refuse(w, q, a.api, result, err)
+		d.refuse(w, q, a.api, p, result, err)
 		return
 	}
-	answer, err := json.Marshal(a.render(r.Request, result.Answer))
+	answer, err := p.encode(a.render(r.Request, result.Answer))
 	defer clear(answer)
 	gate.WipeAnswer(result.Answer)
 	if err != nil {
 		d.edge.Failed(w, q, err)
-		d.refuse(w, q, a.api, result, err)
+		d.refuse(w, q, a.api, p, result, err)
 		return
 	}
-	d.edge.Write(w, q, http.StatusOK, contentType, result, nil, answer)
+	d.edge.Write(w, q, http.StatusOK, p.contentType(), result, nil, answer)
 }
 
-func (d *Door) refuse(w http.ResponseWriter, q *http.Request, of *api, result *gate.Result, err error) {
+func (d *Door) refuse(w http.ResponseWriter, q *http.Request, of *api, p protocol, result *gate.Result, err error) {
 	x, message := exceptionOf(err)
 	if name := invalidField(""); errors.As(err, &name) {
 		x.name = string(name)
 	}
-	d.edge.Write(w, q, x.status, contentType, result, err, of.errorBody(x.name, message))
+	body := p.encodeError(of, cmp.Or(of.errorNames[x.name], x.name), message)
+	d.edge.Write(w, q, x.status, p.contentType(), result, err, body)
 }
 
 // decodeRequest decodes and validates a body. On error, the returned request is nil.
@@ -131,6 +138,11 @@ func (a *action) decodeRequest(body []byte) (any, error) {
 	if err := door.Decode(body, in.Interface()); err != nil {
 		return nil, err
 	}
+	return a.accept(in, body)
+}
+
+// accept validates AWS's request, to which in points, and converts it. The parameter body is its JSON, if it has any.
+func (a *action) accept(in reflect.Value, body []byte) (any, error) {
 	if err := validateInput(in.Elem(), a.fields, body); err != nil {
 		return nil, err
 	}
@@ -141,11 +153,22 @@ func (a *action) decodeRequest(body []byte) (any, error) {
 	return q, nil
 }
 
-// errorBody renders the JSON body of an error, given its AWS KMS name. Like AWS, it omits an empty message.
-func (of *api) errorBody(name, message string) []byte {
-	if other := of.errorNames[name]; other != "" {
-		name = other
-	}
+// protocol is an encoding of requests and responses.
+type protocol interface {
+	contentType() string
+	decode(a *action, body []byte) (any, error) // returns the service's request, or nil with an error
+	encode(answer any) ([]byte, error)
+	encodeError(of *api, name, message string) []byte // omits an empty message, as AWS does
+}
+
+// awsJSON is AWS JSON 1.1.
+type awsJSON struct{}
+
+func (awsJSON) contentType() string                        { return contentType }
+func (awsJSON) decode(a *action, body []byte) (any, error) { return a.decodeRequest(body) }
+func (awsJSON) encode(answer any) ([]byte, error)          { return json.Marshal(answer) }
+
+func (awsJSON) encodeError(of *api, name, message string) []byte {
 	members := map[string]string{"__type": name}
 	if message != "" {
 		members[of.messageField] = message

@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -12,7 +13,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	tagging "github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi"
+	"github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi/schemas"
 	taggingtypes "github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi/types"
+	"github.com/aws/smithy-go/transport/http/protocol/awsjson"
 )
 
 // TestDataKey reads keys as the data source aws_kms_key does: by id, ARN, alias and alias ARN, and also while they are
@@ -171,6 +174,18 @@ func TestTaggedResources(t *testing.T) {
 				t.Errorf("%v, want %v", got, tt.want)
 			}
 		})
+	}
+	_, err := client.GetResources(p.ctx, &tagging.GetResourcesInput{ResourcesPerPage: aws.Int32(101)})
+	if e, ok := errors.AsType[*taggingtypes.InvalidParameterException](err); !ok || e.ErrorMessage() == "" {
+		t.Errorf("too large a page: %v", err)
+	}
+	// This SDK sends CBOR. Earlier ones, and those of some other languages, send JSON.
+	inJSON := tagging.NewFromConfig(cfg, func(o *tagging.Options) {
+		o.Protocol = awsjson.New11(schemas.ResourceGroupsTaggingAPI_20170126)
+	})
+	got := p.resourceARNs(inJSON, &tagging.GetResourcesInput{ResourceARNList: arns[:1]})
+	if !slices.Equal(got, arns[:1]) {
+		t.Errorf("in JSON: %v, want %v", got, arns[:1])
 	}
 	out, err := client.GetResources(p.ctx, &tagging.GetResourcesInput{ResourceARNList: arns[:1]})
 	p.check("GetResources", err)
