@@ -12,6 +12,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/asn1"
+	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -118,6 +119,13 @@ func keyPairs(t *testing.T, c *kms.Client) {
 	for _, s := range types.DataKeyPairSpec("").Values() {
 		// SM2 is only available in China, and RSA 4096 is slow.
 		if s == types.DataKeyPairSpecSm2 || s == types.DataKeyPairSpecRsa4096 {
+			continue
+		}
+		if strings.HasPrefix(string(s), "ML_DSA_") { // The reference says that these are rejected.
+			_, err := c.GenerateDataKeyPair(t.Context(), &kms.GenerateDataKeyPairInput{KeyId: k.KeyId, KeyPairSpec: s})
+			if err == nil || !strings.Contains(err.Error(), "ValidationException") {
+				t.Errorf("%s: %v", s, err)
+			}
 			continue
 		}
 		out := call(t, c.GenerateDataKeyPair, &kms.GenerateDataKeyPairInput{KeyId: k.KeyId, KeyPairSpec: s, EncryptionContext: context})
