@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/crypto/x509roots/fallback/bundle"
@@ -30,5 +32,25 @@ func TestFallbackRootsAreLeftOutOnlyBesideOthers(t *testing.T) {
 	}
 	if fallbackRoots().Equal(x509.NewCertPool()) {
 		t.Error("there are no fallback roots")
+	}
+}
+
+// The setting has no effect on Linux, so the test reads it from the build.
+func TestCertFileVariableKeepsThePlatformTrustStore(t *testing.T) {
+	build, ok := debug.ReadBuildInfo()
+	if !ok {
+		t.Fatal("the binary has no build information")
+	}
+
+	var defaults []string
+	for _, setting := range build.Settings {
+		if setting.Key == "DefaultGODEBUG" {
+			defaults = strings.Split(setting.Value, ",")
+		}
+	}
+
+	const want = "x509sslcertoverrideplatform=0"
+	if !slices.Contains(defaults, want) {
+		t.Errorf("the GODEBUG defaults are %q, want %s among them", defaults, want)
 	}
 }
