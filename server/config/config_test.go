@@ -185,6 +185,21 @@ client_certificates: yes
 	}
 }
 
+// TestLenientYAML loads files that earlier Lockstep releases accept, although stricter parsers do not. A node that has
+// such a file must start after an upgrade.
+func TestLenientYAML(t *testing.T) {
+	for text, want := range map[string]string{
+		`name: "a"#comment`: "a",
+		`name: "a\'s"`:      "a's",
+	} {
+		cfg := Default()
+		err := settings.Load(&cfg, writeConfig(t, text), noEnv, nil)
+		if err != nil || cfg.Name != want {
+			t.Errorf("%s: got %q and error %v, want %q", text, cfg.Name, err, want)
+		}
+	}
+}
+
 // TestEverySettingHasAFlagAVariableAndHelp walks the Node struct. A setting that lacks one of the three would be
 // available only in the file, and a setting that nothing reads would mislead users.
 func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
