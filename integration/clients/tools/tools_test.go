@@ -16,7 +16,7 @@ func TestMain(m *testing.M) { cluster.Main(m) }
 
 const (
 	sopsProgram   = cluster.Sops
-	cosignProgram = "github.com/sigstore/cosign/v2/cmd/cosign@v2.6.6"
+	cosignProgram = "github.com/sigstore/cosign/v3/cmd/cosign@v3.1.7"
 )
 
 // user runs a program in a private directory.
