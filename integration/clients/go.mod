@@ -10,7 +10,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/credentials v1.22.9
 	github.com/aws/aws-sdk-go-v2/service/iam v1.72.6
 	github.com/aws/aws-sdk-go-v2/service/kms v1.66.3
-	github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi v1.44.6
+	github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi v1.44.7
 	github.com/aws/aws-sdk-go-v2/service/sts v1.57.9
 	github.com/aws/smithy-go v1.35.0
 	github.com/chromedp/cdproto v0.162.8
