@@ -104,7 +104,7 @@ spec:
                 matchLabels: {app: lockstep}
       containers:
         - name: lockstep
-          image: ghcr.io/lockstep-kms/lockstep:1.9.0-dev
+          image: ghcr.io/lockstep-kms/lockstep:1.10.0-dev
           args: [server]
           env:
             - name: LOCKSTEP_NAME

@@ -16,7 +16,7 @@ import (
 
 // Number is the version of this source. Release N is 1.N, because another major version would change the import path.
 // Nodes show it to people, and decide by levels alone what their peers can read.
-const Number = "1.9.0-dev"
+const Number = "1.10.0-dev"
 
 // Unknown stands for the commit of a binary that has no trace of it.
 const Unknown = "unknown"
