@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 )
@@ -32,10 +33,17 @@ func (e *entry) abridged(kind Kind) *entry {
 	return &entry{revision: e.revision, stamp: e.stamp, data: e.header() + string(hash[:])}
 }
 
+// ErrDeletedOrLost is the error of Continues for keys and secrets that are missing from the new state, and whose
+// tombstones would have expired.
+var ErrDeletedOrLost = errors.New("the new state lacks the newest keys or secrets of the current one")
+
 // Continues returns nil if further commands could have turned the old view into v. Otherwise the error says what v
 // lacks. Each record of the old view must be in v, unchanged or at a newer revision. A record may be absent only if
 // it can have been deleted and its tombstone dropped, by age or early. A restore within the same Raft log (see Began)
 // also counts as a continuation, although the records differ.
+//
+// Age alone does not excuse a missing key, secret or object. v must also have a record that the old view got later,
+// which proves that v's history once had the missing one.
 func (v *View) Continues(old *View) error {
 	restored := v.Began() == old.Began() && v.t.index >= old.t.index
 	if v.t.epoch > old.t.epoch && (restored || !old.t.hasKeys()) {
@@ -45,7 +53,10 @@ func (v *View) Continues(old *View) error {
 		return fmt.Errorf("the new state ends at log position %d.%d (epoch.index), but the current state has "+
 			"reached %d.%d", v.t.epoch, v.t.index, old.t.epoch, old.t.index)
 	}
+
+	sharedUntil, unaccounted := v.lastSharedWrite(old), false
 	for kind := range old.t.records {
+		needsProof := Kind(kind).Irreplaceable() || Kind(kind) == KindSecret
 		var missing ID
 		lost := 0
 		old.t.records[kind].All(func(id ID, e *entry) bool {
@@ -57,16 +68,17 @@ func (v *View) Continues(old *View) error {
 			switch {
 			case Kind(kind) == KindAncestor: // These are copies, which are removed without tombstones.
 			case there && now.revision > e.revision:
-			case there && now.revision == e.revision && (now.sameContent(e) || now.sameContent(e.abridged(Kind(kind)))):
+			case there && now.sameWrite(e, Kind(kind)):
 			case there && now.revision == e.revision && e.deleted() && now.deleted() &&
 				(now.body() == bareBody || now.term() > e.term()):
 				// The tombstone of a record that was still alive had a revision above the old floor.
 			case !there && v.t.marked[kind] >= e.revision &&
 				(e.deleted() || v.t.marked[kind] > old.t.floor(Kind(kind))):
-			case !there && v.t.logTime-since > TombstoneAge:
 			// The tombstone of a secret's value may be dropped early. A lost value still shows, in its secret's record.
 			case !there && Kind(kind) == KindSecretValue && v.t.level >= ValueTombstonesLevel &&
 				v.t.floors[kind] >= e.revision:
+			case !there && v.t.logTime-since > TombstoneAge:
+				unaccounted = unaccounted || (needsProof && !e.deleted() && e.stamp >= sharedUntil)
 			default:
 				missing = id
 				lost++
@@ -78,5 +90,31 @@ func (v *View) Continues(old *View) error {
 				"including %x)", Kind(kind), lost, string(missing))
 		}
 	}
+	if unaccounted {
+		return ErrDeletedOrLost
+	}
 	return nil
+}
+
+// lastSharedWrite returns the log time of the latest record that both views have. Their histories agree before it.
+func (v *View) lastSharedWrite(old *View) (stamp int64) {
+	for kind := range old.t.records {
+		old.t.records[kind].All(func(id ID, e *entry) bool {
+			if e.stamp <= stamp || e.deleted() {
+				return true
+			}
+
+			now, there := v.t.records[kind].Get(id)
+			if there && now.stamp == e.stamp && now.sameWrite(e, Kind(kind)) {
+				stamp = e.stamp
+			}
+			return true
+		})
+	}
+	return stamp
+}
+
+// sameWrite reports whether e, which may be abridged, has the revision and content of old.
+func (e *entry) sameWrite(old *entry, kind Kind) bool {
+	return e.revision == old.revision && (e.sameContent(old) || e.sameContent(old.abridged(kind)))
 }

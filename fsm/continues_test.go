@@ -53,6 +53,53 @@ func TestContinues(t *testing.T) {
 	}
 }
 
+func TestExpiredTombstonesExcuseOnlySharedKeys(t *testing.T) {
+	for _, kind := range []Kind{KindMaterial, KindSecret, KindObject} {
+		history := func(writes ...Write) *node {
+			n := newNode(t)
+			for _, w := range writes {
+				n.now++
+				w.Revision = n.revision()
+				n.commit(Applied, Txn{Event: "test", ID: TxnID{byte(n.index + 1)}, Writes: []Write{w}})
+			}
+			return n
+		}
+		weekLater := func(n *node) Outline {
+			n.now += TombstoneAge + 10
+			n.run(EncodeDropTombstones(n.now))
+			var snapshot bytes.Buffer
+			err := n.View().WriteSnapshot(&snapshot)
+			outline, readErr := ReadOutline(&snapshot, newNode(t).View())
+			if err := errors.Join(err, readErr); err != nil {
+				t.Fatal(err)
+			}
+			return outline
+		}
+		alias := func(id ID, body string) Write { return Write{Kind: KindAlias, ID: id, Body: []byte(body), Term: 1} }
+		before, after, other := alias("before", "1"), alias("after", "1"), alias("after", "2")
+		created := Write{Kind: kind, ID: "k", Body: []byte("1"), Term: 1}
+		deleted := created
+		deleted.Delete = true
+
+		for name, tt := range map[string]struct {
+			old, next *node
+			want      error
+		}{
+			"deleted":             {history(created, after), history(created, after, deleted), nil},
+			"known to be deleted": {history(created, deleted), history(created, deleted), nil},
+			"an alias is missing": {history(before, after), history(before, alias("x", "1")), nil},
+			"lost":                {history(before, created), history(before, other, other), ErrDeletedOrLost},
+			"lost and overwritten": {history(before, created, after), history(before, other, other, other),
+				ErrDeletedOrLost},
+			"deleted last": {history(before, created), history(before, created, deleted), ErrDeletedOrLost},
+		} {
+			if got := weekLater(tt.next).Continues(tt.old.View()); !errors.Is(got, tt.want) {
+				t.Errorf("%v, %s: got %v, want %v", kind, name, got, tt.want)
+			}
+		}
+	}
+}
+
 func TestRestoreSharesEqualRecords(t *testing.T) {
 	n := newNode(t)
 	n.commit(Applied, txn(1, key("a", 5)))

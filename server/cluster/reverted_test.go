@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -22,6 +23,7 @@ type revert struct {
 	writesBefore  int  // of the reverted majority, before its snapshots; 0 if it takes none
 	writesAfter   int
 	seenFirst     bool // the third node is quarantined and stopped before the majority compacts its log
+	weekPasses    bool // The tombstones would have expired if the lost records had been deleted.
 }
 
 func TestTheLastCopySurvivesARevertedMajority(t *testing.T) {
@@ -33,6 +35,7 @@ func TestTheLastCopySurvivesARevertedMajority(t *testing.T) {
 		"both have compacted":                      {thirdCompacts: true, writesBefore: 30},
 		"only the third has compacted":             {thirdCompacts: true, writesAfter: 30},
 		"the leader's snapshot is older":           {imagesCompact: true, thirdCompacts: true, writesAfter: 30},
+		"the third is away for a week":             {writesBefore: 30, weekPasses: true},
 		"the leader's log is shorter":              {thirdCompacts: true, writesAfter: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,6 +76,7 @@ func (r revert) play(c *simCluster) {
 
 	kept := len(c.acked)
 	write(10)
+	c.createMaterial("lost")
 	lost := slices.Clone(c.acked[kept:])
 	c.writeEverywhere("last")
 	if r.thirdCompacts {
@@ -86,8 +90,11 @@ func (r revert) play(c *simCluster) {
 	c.acked = c.acked[:kept]
 
 	c.run(reverted...)
+	if r.weekPasses {
+		c.passAWeek()
+	}
 	if r.seenFirst {
-		write(1)
+		write(r.writesBefore) // With a shorter log than the third node remembers, the others would stop committing.
 		c.awaitQuarantine(third)
 	}
 	if r.writesBefore > 0 {
@@ -105,8 +112,37 @@ func (r revert) play(c *simCluster) {
 			c.t.Errorf("the directory lacks %q, want every acknowledged write", id)
 		}
 	}
+	if _, ok := state.Get(fsm.KindMaterial, "lost"); !ok {
+		c.t.Error("the directory lacks the key material, want it kept")
+	}
 	c.killAll()
 	c.raft.TakeViolations() // The nodes went on in two histories.
+}
+
+func (c *simCluster) createMaterial(id string) { c.writeMaterial(id, false) }
+
+func (c *simCluster) writeMaterial(id string, deletes bool) {
+	c.t.Helper()
+	c.until("writing the material "+id, func() bool {
+		n := c.leader()
+		t := n.txn(id, []byte(id))
+		t.Writes[0].Kind = fsm.KindMaterial
+		t.Writes[0].Delete = deletes
+		out, err := n.r.Propose(context.Background(), t)
+		return err == nil && out.Status == fsm.Applied
+	})
+}
+
+// passAWeek lets all tombstones expire.
+func (c *simCluster) passAWeek() {
+	c.t.Helper()
+	c.settled()
+	c.pass(8 * 24 * time.Hour)
+	c.write("a week later")
+	c.until("the tombstones are dropped", func() bool {
+		n := c.leader()
+		return n.r.raft.Apply(fsm.EncodeDropTombstones(n.r.LogNow()), 0).Error() == nil
+	})
 }
 
 // awaitQuarantine starts a node, waits until it has quarantined itself, and kills it.
@@ -150,6 +186,33 @@ func TestANodeThatWasAwayInstallsASnapshot(t *testing.T) {
 		time.Sleep(2 * simReportDelay)
 		c.kill("node3")
 
+		for i := range 2 {
+			c.writeEverywhere(fmt.Sprint("missed ", i))
+			c.snapshot("node1")
+			c.snapshot("node2")
+		}
+		c.waitAllVoters()
+	})
+}
+
+func TestANodeThatWasAwayForAWeekAcceptsDeletions(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, 3, func(c *simCluster) {
+		for _, n := range c.nodes {
+			n.timing.TrailingLogs = 1
+		}
+		c.run()
+		c.createMaterial("deleted")
+		time.Sleep(simReportDelay)
+		c.writeEverywhere("later")
+		time.Sleep(2 * simReportDelay)
+		c.kill("node3")
+
+		c.writeMaterial("deleted", true)
+		c.passAWeek()
+		if _, ok := c.leader().opened.f.View().GetAny(fsm.KindMaterial, "deleted"); ok {
+			c.t.Fatal("got a tombstone, want it expired")
+		}
 		for i := range 2 {
 			c.writeEverywhere(fmt.Sprint("missed ", i))
 			c.snapshot("node1")

@@ -104,13 +104,18 @@ func (n *Node) inspect(state io.Reader, here *fsm.View, atRisk uint64) (err erro
 			return err
 		}
 	}
-	if err := next.Continues(here); err != nil {
+	switch err := next.Continues(here); {
+	case err == nil:
+		return nil
+	case errors.Is(err, fsm.ErrDeletedOrLost):
+		n.cfg.Quarantine("the cluster lacks this node's newest keys or secrets, and after seven days away the node " +
+			"cannot tell whether they were deleted or lost. If you know that they were deleted, skip the merge below")
+	default:
 		n.cfg.Quarantine("this node has acknowledged data that is missing from the leader's snapshot (" +
 			err.Error() + "): a majority has lost that data")
-		return rpc.Errorf(rpc.KindQuarantined, "the snapshot was refused, because installing it would discard "+
-			"acknowledged writes")
 	}
-	return nil
+	return rpc.Errorf(rpc.KindQuarantined, "the snapshot was refused, because installing it would discard "+
+		"acknowledged writes")
 }
 
 // inspectingSink writes a leader's snapshot to disk and also streams it to inspect.
