@@ -72,7 +72,7 @@ func (n *Node) joinStep() error {
 // (self), this node's status (own), and the other nodes' statuses from askStatus (peers).
 func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, peers map[string]statusAnswer,
 	hasSite bool) string {
-	var lost, moved, away []string
+	var intact, lost, moved, away []string
 	voters := 0
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter {
@@ -90,11 +90,13 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 			lost = append(lost, string(s.Address))
 		case answer.Doubt == consensus.DoubtCopied:
 			moved = append(moved, string(s.Address))
+		default:
+			intact = append(intact, string(s.Address))
 		}
 	}
 	slices.Sort(moved)
 	slices.Sort(away)
-	whole, need := voters-len(lost)-len(moved)-len(away), voters/2+1
+	whole, need := len(intact), voters/2+1
 	if len(lost) > 0 {
 		// Verifying a moved directory takes the data of every other voter. If one voter has lost its data, the moved
 		// directories must therefore count as lost too.
@@ -113,7 +115,8 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 		silent := strings.Join(away, ", ")
 		return fmt.Sprintf("there is no response from %s, and no leader is elected until %d of these nodes are back "+
 			"with their own data: %s. The data directories of %s were emptied or may be old copies, and do not "+
-			"count toward a majority", silent, need-whole, silent, strings.Join(lost, ", "))
+			"count toward a majority%s", silent, need-whole, silent, strings.Join(lost, ", "),
+			failoverAdvice(intact, hasSite))
 	case own.Doubt != consensus.NoDoubt && whole+len(away) > 0:
 		// Do not advise a recovery based on a list of voters that may be outdated.
 		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. " +
@@ -129,6 +132,21 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 		"not, manual recovery is required: see 'lockstep operator failover --help', or for a stopped node see "+
 		"'lockstep operator recover --help'",
 		strings.Join(lost, ", "), voters)
+}
+
+// failoverAdvice says how to go on without the voters that do not respond. It is silent unless an intact voter is up,
+// because the silent ones may then have the only copy of some writes.
+func failoverAdvice(intact []string, hasSite bool) string {
+	if len(intact) == 0 {
+		return ""
+	}
+
+	command := "'lockstep operator failover --unseal'"
+	if hasSite {
+		command = "'lockstep operator site failover SITE --unseal'"
+	}
+	return fmt.Sprintf(". If the missing nodes will not return, make sure that they stay off, and fail over to the "+
+		"intact data of %s: %s", strings.Join(slices.Sorted(slices.Values(intact)), ", "), command)
 }
 
 // formOrJoin forms a new cluster or joins an existing cluster. It is for a node that has no state.

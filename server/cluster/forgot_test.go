@@ -222,6 +222,8 @@ func TestLack(t *testing.T) {
 		{"one empty, one down", sound("1"), map[string]statusAnswer{"b": sound("9")},
 			"there is no response from c, and no leader is elected until 1 of these nodes are back " +
 				"with their own data: c."},
+		{"one old, one gone", sound("1"), map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.DoubtDataLost}},
+			"fail over to the intact data of a: 'lockstep operator failover --unseal'"},
 		{"one old, one down", sound("1"), map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.DoubtDataLost}},
 			"until 1 of these nodes are back with their own data: c."},
 		{"itself old, one down", statusAnswer{NodeID: "1", Doubt: consensus.DoubtDataLost},

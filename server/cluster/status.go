@@ -94,8 +94,7 @@ func (n *Node) advice(s Status) string {
 		return *outcast
 	case s.LeaderName == "" && lacking != nil && *lacking != "":
 		if n.raft.LogLost() {
-			return storage.ErrLogLost.Error() + "; " + *lacking + ". To continue from this node's snapshot, stop it " +
-				"and run 'lockstep operator recover'"
+			return storage.ErrLogLost.Error() + "; " + *lacking
 		}
 		return *lacking
 	case s.LeaderName == "" && n.raft.LastIndex() == 0 && n.id.cfg.Dir.ClusterID() != "":
