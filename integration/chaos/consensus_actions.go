@@ -33,7 +33,7 @@ func consensusActions() map[string]action {
 		})),
 		"switchover": withSites(switchBareNodes), "failover": withSites(failBareNodesOver),
 		"bulk": writeBulk, "mend": mendBareNodes, "mend-others": mendOthers,
-		"image-all": imageAll, revertStep: revertOthers,
+		"image-all": imageAll, revertStep: revertOthers, "pause-leader": pauseLeader,
 	}
 	shared := []string{"find-leader", "stop", "kill", "power-cut", "torn-write", "kill-at-vote", "start",
 		"freeze", "thaw", "cut", "deafen", "mute", "cut-link", "split", "delay", "loss", "heal", "reset", "storm",

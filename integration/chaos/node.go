@@ -44,6 +44,7 @@ type node struct {
 	leftBehind      bool // A failover left the node out, and it still has its old directory.
 	leaving         bool // The node will be removed once its successor is a voter.
 	keptDown        bool // The schedule keeps the node down.
+	pauses          bool // The node starts with PausedTimeout.
 	runsOldRelease  bool // runs the schedule's earlier release
 	wasSetBack      bool // The node may have lost data at some time.
 	upgraded        bool // has run this release at least once
@@ -218,6 +219,10 @@ func (r *run) flags(n *node) map[string]string {
 	}
 	if n.electionTimeout != "" {
 		f["raft-election-timeout"] = n.electionTimeout
+	}
+	if n.pauses {
+		f["raft-heartbeat-timeout"] = PausedTimeout.String()
+		f["raft-election-timeout"] = PausedTimeout.String()
 	}
 	if n.site != "" && !r.unnamed() {
 		f["site"] = n.site

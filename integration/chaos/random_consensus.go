@@ -20,6 +20,11 @@ func Consensus(seed uint64) Schedule {
 		a.spanSites(s.Sites)
 		return a.finish(s)
 	}
+	if seed%40 == 13 {
+		a.wait(pick(a.Rand, 100, 2000))
+		a.add("pause-leader", a.anyNode(), a.IntN(2))
+		return a.finish(s)
+	}
 	a.sometimes(25, func() {
 		ms := pick(a.Rand, 100, 250, 400)
 		for _, node := range a.shuffledNodes()[:pick(a.Rand, 1, 2, a.nodes, a.nodes, a.nodes)] {

@@ -64,6 +64,8 @@ type pollAnswer struct {
 	Last uint64 `cbor:"4,keyasint"`
 
 	MissesSite bool `cbor:"5,keyasint,omitempty"` // see Node.MissesSite
+
+	Term uint64 `cbor:"6,keyasint,omitempty"` // the leader's term; 0 in release 9
 }
 
 type termAnswer struct {
@@ -122,9 +124,7 @@ func (n *Node) register() {
 		rpc.HandlePeer(n.transport, method, transport.AnyPeer, join)
 	}
 	rpc.HandlePeer(n.transport, methodPoll, n.onlyMembersAtLeader, n.servePoll)
-	rpc.Handle(n.transport, methodTerm, n.OnlyMembers, func(context.Context, empty) (termAnswer, error) {
-		return n.ownTerm()
-	})
+	rpc.HandlePeer(n.transport, methodTerm, n.OnlyMembers, n.serveTerm)
 	rpc.Handle(n.transport, methodIntake, n.OnlyMembers, func(context.Context, empty) (consensus.Intake, error) {
 		return n.raft.Intake(), nil
 	})
@@ -138,8 +138,8 @@ func (n *Node) register() {
 	rpc.Handle(n.transport, methodLead, n.OnlyMembers, n.serveLead)
 }
 
-func (n *Node) ownTerm() (termAnswer, error) {
-	term, err := n.raft.SeenTerm()
+func (n *Node) serveTerm(_ context.Context, leader transport.Peer, _ empty) (termAnswer, error) {
+	term, err := n.raft.SeenTerm(leader.Name)
 	return termAnswer{NodeID: n.nodeID, Term: term, Wall: n.clock.Wall().UnixMilli()}, err
 }
 

@@ -129,6 +129,7 @@ func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	if err != nil {
 		return pollResult{}, n.noteRejection(err)
 	}
+	n.raft.NoteConfirmed(max(p.Term, p.term), p.request.Start)
 	n.rejectedReason.Store(nil)
 	n.siteMissed.Store(p.MissesSite)
 	n.medianClock.Store(&logtime.Sample{Wall: p.Median, Boot: (p.request.Start + n.clock.Boot()) / 2})
@@ -156,7 +157,7 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 		return pollAnswer{}, err
 	}
 	return pollAnswer{Index: index, Median: n.votersMedianTime(g), Verdict: n.recordDigest(g, p.NodeID, q), Last: last,
-		MissesSite: n.leaderMissesSite(g)}, nil
+		MissesSite: n.leaderMissesSite(g), Term: g.term}, nil
 }
 
 const maxPendingConfirms = 4096 // limit on concurrent Confirm calls

@@ -49,7 +49,7 @@ var raftBugs = ofConsensus([]Bug{
 		in("heartbeat.go", "\tw.network.SetHeartbeatHandler(", "if BUG { receive = own }\nOLD"),
 	}},
 	{Name: "heartbeat-behind-disk", Rules: stuck, edits: []edit{
-		in("heartbeat.go", "q.Term != term", "BUG || OLD"),
+		in("heartbeat.go", "q.Term != term", "(BUG || OLD)"),
 	}},
 	{Name: "busy-node-hears-nothing", Test: Test{inCluster, "TestSnapshotCrossesASlowLinkBesidePolls"}, edits: []edit{
 		in("heartbeat.go", "contact.heardAfter.Store(int64(time.Since(w.n.started)))", "if !BUG { OLD }"),
@@ -108,11 +108,18 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "copy-trusted-too-soon", Test: Test{inCluster, "TestOldCopyDoesNotLeadItsTermAgain"}, edits: []edit{
 		in("standing.go", "end.Term >= known.term", "(BUG || OLD)"),
 	}},
+	{Name: "forgetful-node-commits", Rules: append([]check.Rule{check.Durable}, forked...), edits: []edit{
+		off("quorum.go", "func (n *Node) mayFollow(leader raft.Server, term uint64) error {", "nil"),
+	}},
+	{Name: "unchecked-node-commits", Test: Test{inCluster, "TestPausedLeaderCommitsNothingWithAForgetfulNode"},
+		edits: []edit{in("quorum.go", "doubt == NoDoubt && checked", "doubt == NoDoubt && (BUG || checked)")}},
+	{Name: "copy-asks-former-voters", Test: Test{inCluster, "TestOldCopyAsksTheVotersThatItDoesNotKnow"},
+		edits: []edit{in("standing.go", "answer.Voters = n.Voters()", "if !BUG { OLD }")}},
 	{Name: "lease-across-terms", Test: Test{inCluster, "TestPollOfAnEarlierTermGivesNoLease"}, edits: []edit{
 		{inCluster + "/lease.go", "p.term != n.raft.CurrentTerm()", "!BUG && OLD"},
 	}},
 	{Name: "newcomer-never-votes", Test: Test{inCluster, "TestFormingGoesOn"}, edits: []edit{
-		in("wire.go", "if n.HasServer(n.id) || n.LogLost() {",
+		in("wire.go", "if n.HasServer(n.id) || n.Doubt() == DoubtDataLost {",
 			"if BUG && !n.HasServer(n.id) && c.log.Index > formationEntry { return raft.ErrNotVoter }\nOLD"),
 	}},
 	{Name: "candidate-keeps-leader", Test: Test{inCluster, "TestFailedSuccessorVotesForAnother"}, edits: []edit{

@@ -55,6 +55,9 @@ func (p *process) runBare(ctx context.Context, cfg config.Node, hooks server.Tes
 		SnapshotThreshold: cfg.Raft.SnapshotThreshold, SnapshotInterval: cfg.Raft.SnapshotInterval}
 	hooks.Timing(&timing)
 	timing.Contact, timing.PromotionDelay = 3*time.Second, 200*time.Millisecond
+	if timing.HeartbeatTimeout == chaos.PausedTimeout {
+		timing.LeaderLease = chaos.PausedTimeout
+	}
 	node, err := cluster.Open(cluster.Config{Identity: id, Transport: wire, Opened: unsealed{state}, Clock: hooks.Clock,
 		RevocationBound: func() time.Duration { return 10 * time.Second }, Timing: timing, Log: hooks.Log, Logger: log,
 		Probe: hooks.Probe, ApplyHook: p.stallApply})

@@ -16,6 +16,10 @@ func (n *Node) LeaderName() string {
 	if n.State() == raft.Candidate {
 		return ""
 	}
+	// A node without its log has no timeouts, so its Raft never forgets a leader.
+	if n.LogLost() && n.LeaderSilence() > 2*n.cfg.Raft.HeartbeatTimeout {
+		return ""
+	}
 	return string(name)
 }
 

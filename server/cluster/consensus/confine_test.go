@@ -93,6 +93,8 @@ func TestEveryWayIsConfined(t *testing.T) {
 					ctx: t.Context(), running: make(chan struct{})}
 				n.signals.commitIndexIn = func(uint64) uint64 { return 0 }
 				n.cfg.Boot, n.incoming = platform.BootClock, make(chan raft.RPC)
+				n.progress = &progressStore{}
+				n.checkedBy.Store(raft.ServerAddress(""), true) // The request names no leader.
 				close(n.running)
 				return newRaftTransport(n, plain, nil)
 			}

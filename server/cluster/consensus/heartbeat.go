@@ -33,6 +33,9 @@ func (w raftTransport) SetHeartbeatHandler(func(raft.RPC)) {
 // receiveHeartbeat answers a heartbeat of the current term at once, so that followers with slow disks do not cost their
 // leader its majority. It only reads Raft's state. The main loop gets the heartbeat afterwards, as if the network had
 // delayed it. The response proves nothing: a leader uses it only for the time of its last contact.
+//
+// A node that may not follow the leader responds with an error, so that a leader without another majority steps down.
+// Raft still gets the heartbeat, because the node must know whom to ask for a confirmation.
 func (w raftTransport) receiveHeartbeat(asked raft.RPC) {
 	q := asked.Command.(*raft.AppendEntriesRequest)
 	contact, term := &w.n.leaderContact, w.n.CurrentTerm()
@@ -42,12 +45,16 @@ func (w raftTransport) receiveHeartbeat(asked raft.RPC) {
 		return
 	}
 	contact.heardAfter.Store(int64(time.Since(w.n.started)))
-	if q.Term != term {
+
+	leader := w.sender(q.RPCHeader)
+	w.n.checkWithLeader(leader)
+	err := w.n.mayFollow(leader, q.Term)
+	if q.Term != term && err == nil {
 		w.forward(asked)
 		return
 	}
 	asked.Respond(&raft.AppendEntriesResponse{RPCHeader: w.n.header(), Term: term, LastLog: w.n.LastIndex(),
-		Success: true}, nil)
+		Success: err == nil}, err)
 	if contact.queued.CompareAndSwap(false, true) {
 		go func() {
 			defer contact.queued.Store(false)

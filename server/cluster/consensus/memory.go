@@ -83,10 +83,12 @@ type progressStore struct {
 	peerStarts      uint64         // guarded by mu: number of peer starts recorded
 	savedPeerStarts uint64         // guarded by mu: number of peer starts saved to disk
 	doubtRaisedAt   time.Duration  // guarded by mu: Config.Boot when m.Doubt was raised
+	confirmedTerm   uint64         // guarded by mu: the latest term whose leader was confirmed since then, or 0
 }
 
 // openProgressStore reads the record of the nodes' progress, increments this node's start count, and saves the record.
-func openProgressStore(store *storage.LogStore, logLost bool, now time.Duration) (*progressStore, error) {
+// wasMember says that the directory has belonged to a cluster, and so must have had a term.
+func openProgressStore(store *storage.LogStore, logLost, wasMember bool, now time.Duration) (*progressStore, error) {
 	k := &progressStore{store: store, doubtRaisedAt: now, saving: make(chan struct{}, 1)}
 	body, err := store.GetNote(progressKey)
 	if err != nil {
@@ -106,6 +108,9 @@ func openProgressStore(store *storage.LogStore, logLost bool, now time.Duration)
 	}
 	if logLost {
 		k.m.Doubt, k.m.LogLost = DoubtDataLost, true
+	}
+	if term, _ := store.GetUint64([]byte(storage.CurrentTermKey)); term == 0 && wasMember {
+		k.m.Doubt = DoubtDataLost
 	}
 	k.m.Schema, k.m.Born = 1, born
 	k.m.Starts++
@@ -179,6 +184,22 @@ func (k *progressStore) doubtSince() (since time.Duration, open bool) {
 	return k.doubtRaisedAt, k.m.Doubt != NoDoubt
 }
 
+// standing returns this node's doubt, and the term that noteConfirmed has recorded for it.
+func (k *progressStore) standing() (d Doubt, confirmedTerm uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.m.Doubt, k.confirmedTerm
+}
+
+// noteConfirmed records the term of a confirmed leader, if this node has a doubt that was raised by the given time.
+func (k *progressStore) noteConfirmed(term uint64, raisedBy time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.m.Doubt != NoDoubt && k.doubtRaisedAt <= raisedBy {
+		k.confirmedTerm = max(k.confirmedTerm, term)
+	}
+}
+
 // noteApplied records that this node has applied index, and returns the highest index that it has ever applied.
 func (k *progressStore) noteApplied(index uint64) uint64 {
 	k.mu.Lock()
@@ -239,6 +260,7 @@ func (k *progressStore) recordDataLoss(q progressReport, starts uint64, now time
 	}
 	if news = k.m.Doubt != DoubtDataLost; news {
 		k.doubtRaisedAt = now
+		k.confirmedTerm = 0
 	}
 	if news || starts > k.m.Above {
 		k.m.Doubt, k.m.Above, k.dirty = DoubtDataLost, max(k.m.Above, starts), true

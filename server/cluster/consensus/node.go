@@ -76,6 +76,7 @@ type Node struct {
 	running          chan struct{}          // closed once Raft has been created
 	firstReportsDone chan struct{}          // closed once all reachable nodes were asked whether this node lost data
 	voterSurvey      atomic.Pointer[survey] // result of asking all other voters; nil until all have responded
+	checkedBy        sync.Map               // by name: the nodes that have compared this start with their records
 
 	store        *storage.LogStore
 	snapshots    *storage.SnapshotStore
@@ -152,7 +153,8 @@ func (n *Node) start() (err error) {
 		return errors.Join(err, n.store.Close())
 	}
 	n.entries = cache
-	if n.progress, err = openProgressStore(n.store, logLost, n.cfg.Boot()); err != nil {
+	n.progress, err = openProgressStore(n.store, logLost, n.cfg.Dir.ClusterID() != "", n.cfg.Boot())
+	if err != nil {
 		return errors.Join(err, n.store.Close())
 	}
 	if n.LogLost() {

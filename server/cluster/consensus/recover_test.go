@@ -25,7 +25,7 @@ func TestHeard(t *testing.T) {
 	if index, err := highestApplied(log); index != 0 || err != nil {
 		t.Errorf("with nothing remembered: %d, %v", index, err)
 	}
-	k, err := openProgressStore(log, false, 0)
+	k, err := openProgressStore(log, false, false, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,6 +35,7 @@ type progressAnswer struct {
 	Term   uint64 `cbor:"5,keyasint"` // the latest term that the responder has seen
 
 	WriteTime time.Duration `cbor:"6,keyasint,omitempty"` // see electionTimer.writeTime; 0 up to release 3
+	Voters    []raft.Server `cbor:"7,keyasint,omitempty"` // the voters that the responder knows
 }
 
 // logEnd identifies the last entry of a log. In Raft, the log with the later logEnd is the more up-to-date.
@@ -87,6 +88,7 @@ func (n *Node) serveProgressReport(ctx context.Context, p transport.Peer, q prog
 	}
 	answer.NodeID, answer.End, answer.Term = n.id, n.end(), n.CurrentTerm()
 	answer.WriteTime = n.elections.writeTime()
+	answer.Voters = n.Voters()
 	return answer, nil
 }
 
@@ -98,12 +100,12 @@ func (n *Node) reportProgress(ctx context.Context, s raft.Server) (progressAnswe
 	if err == nil && answer.Forgot {
 		q, answer, err = n.reportProgressOnce(ctx, s)
 	}
-	switch {
-	case rpc.UnknownMethod(err):
-		return progressAnswer{}, nil // Earlier releases record no progress.
-	case err != nil:
+	if err != nil && !rpc.UnknownMethod(err) { // Earlier releases record no progress.
 		return progressAnswer{}, err
-	case !answer.Forgot, n.isOnlyVoter():
+	}
+
+	defer n.checkedBy.Store(s.Address, true) // last, so that SeenTerm finds the doubt
+	if !answer.Forgot || n.isOnlyVoter() {
 		return answer, nil
 	}
 	// The loss is recorded only in memory here, and RunProgressReports saves it later. If the node stops before that, s
@@ -261,7 +263,44 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 	if known := n.voterSurvey.Load(); known != nil {
 		return *known, nil
 	}
-	voters := slices.DeleteFunc(n.Voters(), func(s raft.Server) bool { return string(s.ID) == n.id })
+
+	// An old copy lacks the voters that were added since, so those of the most up-to-date log are asked too.
+	var known survey
+	asked := map[raft.ServerID]bool{raft.ServerID(n.id): true}
+	for voters := n.Voters(); len(voters) > 0; {
+		answers, err := n.reportToVoters(ctx, voters)
+		if err != nil {
+			return survey{}, err
+		}
+		for _, s := range voters {
+			asked[s.ID] = true
+		}
+
+		voters = nil
+		for _, a := range answers {
+			known.term = max(known.term, a.Term)
+			if known.end.before(a.End) {
+				known.end = a.End
+				voters = slices.DeleteFunc(a.Voters, func(s raft.Server) bool { return asked[s.ID] })
+			}
+		}
+		if !n.end().before(known.end) {
+			break // This node's own list of voters is the latest.
+		}
+	}
+
+	n.voterSurvey.Store(&known)
+	// If this node's own log is the most up-to-date and reaches into the latest term, it has forgotten no entry, and no
+	// vote that could still matter.
+	if end := n.end(); !end.before(known.end) && end.Term >= known.term {
+		return known, n.progress.clearDoubt()
+	}
+	return known, nil
+}
+
+// reportToVoters returns the responses of the given voters other than this node, or an error if one is missing.
+func (n *Node) reportToVoters(ctx context.Context, voters []raft.Server) ([]progressAnswer, error) {
+	voters = slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return string(s.ID) == n.id })
 	answers, errs := make([]progressAnswer, len(voters)), make([]error, len(voters))
 	var wg sync.WaitGroup
 	for i, s := range voters {
@@ -274,62 +313,5 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 		})
 	}
 	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return survey{}, err
-	}
-	var known survey
-	for _, a := range answers {
-		known.term = max(known.term, a.Term)
-		if known.end.before(a.End) {
-			known.end = a.End
-		}
-	}
-	n.voterSurvey.Store(&known)
-	// If this node's own log is the most up-to-date and reaches into the latest term, it has forgotten no entry, and no
-	// vote that could still matter.
-	if end := n.end(); !end.before(known.end) && end.Term >= known.term {
-		return known, n.progress.clearDoubt()
-	}
-	return known, nil
-}
-
-// SeenTerm returns the latest term that this node knows of, for a leader that is confirming its leadership. A node
-// whose data may be an old copy could have seen a later term and lost it. Such a node returns an error, so that it does
-// not count toward the leader's quorum. A node with DoubtCopied returns the error only until it has asked all other
-// voters for their terms.
-func (n *Node) SeenTerm() (uint64, error) {
-	term := n.CurrentTerm()
-	if d := n.progress.doubt(); d != NoDoubt {
-		known := n.voterSurvey.Load()
-		if d == DoubtDataLost || known == nil {
-			return 0, rpc.Errorf(rpc.KindNoQuorum, "%s", d)
-		}
-		term = max(term, known.term)
-	}
-	return term, nil
-}
-
-// CatchUp lets a node that may have lost data vote again, once the node has committed the leader's whole log. The
-// parameter last is the end of that log, or 0 if the leader did not report it. The parameter asked is the time (by
-// Config.Boot) at which this node asked the leader.
-//
-// The leader's answer can be trusted, because a quorum confirmed its leadership. A node that has lost data is never
-// part of that quorum (see SeenTerm).
-func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
-	since, open := n.progress.doubtSince()
-	// A candidate may still count a vote that this node gave before it lost data. Use only an answer that was requested
-	// so long after the loss was noticed that such votes have expired.
-	if !open || last == 0 || asked-since < n.cfg.voteLifetime() {
-		return
-	}
-	for n.CommitIndex() < last {
-		if !transport.Pause(ctx, rpc.RetryGap) {
-			return
-		}
-	}
-	if err := errors.Join(n.resumeElections(), n.progress.clearDoubt()); err != nil {
-		n.log.Warn("this node has caught up but could not record its new status on disk", "error", err)
-		return
-	}
-	n.log.Info("this node has caught up with the leader and votes again")
+	return answers, errors.Join(errs...)
 }

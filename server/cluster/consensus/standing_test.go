@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -79,4 +80,44 @@ func TestStateAheadOfTheLogIsNoDataLoss(t *testing.T) {
 			t.Errorf("the report %+v counts as data loss", report)
 		}
 	}
+}
+
+// No other node may remember this one, and without a snapshot nothing else shows the loss.
+func TestMemberWithoutATermHasLostData(t *testing.T) {
+	for wasMember, want := range map[bool]Doubt{false: NoDoubt, true: DoubtDataLost} {
+		log, err := storage.OpenLog(t.TempDir(), storage.LogOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+
+		k, err := openProgressStore(log, false, wasMember, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := k.doubt(); got != want {
+			t.Errorf("member %v: got the doubt %d, want %d", wasMember, got, want)
+		}
+	}
+}
+
+func TestConfirmationCountsOnlyAfterTheLoss(t *testing.T) {
+	k := &progressStore{}
+	wantTerm := func(when string, want uint64) {
+		t.Helper()
+		if _, got := k.standing(); got != want {
+			t.Errorf("%s: got the confirmed term %d, want %d", when, got, want)
+		}
+	}
+
+	k.m.Doubt = DoubtCopied
+	k.noteConfirmed(3, 1)
+	wantTerm("for a copy", 3)
+
+	k.recordDataLoss(progressReport{}, 1, 10)
+	k.noteConfirmed(4, 9)
+	wantTerm("before the loss was known", 0)
+
+	k.noteConfirmed(5, 10)
+	wantTerm("afterwards", 5)
 }

@@ -164,6 +164,10 @@ func (w raftTransport) receive(asked raft.RPC) {
 	switch q := asked.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		capCommitIndex(q) // The leader may run an earlier release.
+		if err := w.n.mayFollow(w.sender(q.RPCHeader), q.Term); err != nil {
+			asked.Respond(&raft.AppendEntriesResponse{}, err)
+			return
+		}
 		if w.n.mayMissSnapshot(q) {
 			if err := w.n.compareWithLeader(q.Term, logEnd{q.PrevLogTerm, q.PrevLogEntry}, q.Entries...); err != nil {
 				asked.Respond(&raft.AppendEntriesResponse{}, err)
@@ -178,7 +182,11 @@ func (w raftTransport) receive(asked raft.RPC) {
 	case *raft.RequestPreVoteRequest:
 		go w.filterPreVoteRequest(asked, q)
 	case *raft.InstallSnapshotRequest:
-		if err := w.n.mayInstall(q.Term, logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
+		err := w.n.mayFollow(w.sender(q.RPCHeader), q.Term)
+		if err == nil {
+			err = w.n.mayInstall(q.Term, logEnd{q.LastLogTerm, q.LastLogIndex})
+		}
+		if err != nil {
 			go func() {
 				// Drain the snapshot, because the connection is reused.
 				_, _ = io.Copy(io.Discard, asked.Reader)
@@ -264,7 +272,7 @@ func (n *Node) mayVote(candidate raft.Server, c candidacy) error {
 	if err := n.checkFirstReportsDone(); err != nil {
 		return err
 	}
-	if n.HasServer(n.id) || n.LogLost() {
+	if n.HasServer(n.id) || n.Doubt() == DoubtDataLost {
 		return n.checkVoteAllowed(candidate, c)
 	}
 	if c.log.Index <= formationEntry {
