@@ -243,7 +243,7 @@ var outsideCore = map[string][]string{
 	"it holds only encrypted backups, which the core verifies and selects for deletion": {"server/backup/store"},
 	"they read settings and text, which the core validates": {
 		"server/settings", "internal/awsenv", "internal/text", "internal/jsoncheck", "internal/sitename",
-		"internal/envfile"},
+		"internal/envfile", "internal/yamlfile"},
 	"they only report or advise": {"service/usage", "internal/phrase",
 		"server/logs", "server/metrics", "auth/vocabulary", "internal/nonblock", "internal/trace", "internal/version"},
 	"they are generic loops and timers": {"internal/listing", "internal/parallel", "internal/tick"},

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // TestUnitsOfPluginAndVolumes checks the units against the command line and systemd, and the static pod against the

@@ -16,10 +16,11 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/internal/yamlfile"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -158,22 +159,17 @@ func (p *Profile) Resolve() (*Profile, error) {
 
 // parse parses a profile's file. Its errors quote no value, because a value may be a token.
 func parse(content []byte) (*Profile, error) {
-	var document yaml.Node
-	if err := yaml.Unmarshal(content, &document); err != nil {
+	document, err := yamlfile.Parse(content)
+	if err != nil {
 		return nil, err
 	}
-	if len(document.Content) == 0 || document.Content[0].Kind != yaml.MappingNode {
+	if document.Kind != yaml.MappingNode {
 		return nil, errors.New("the file is not a profile: expected lines such as 'addr: https://kms1:8200'")
 	}
-	p, seen := &Profile{}, map[string]bool{}
-	for pair := range slices.Chunk(document.Content[0].Content, 2) {
-		key, value := pair[0], pair[1]
-		if seen[key.Value] {
-			return nil, fmt.Errorf("line %d: %s is set twice", key.Line, key.Value)
-		}
-		seen[key.Value] = true
-		if err := p.set(key.Value, value); err != nil {
-			return nil, fmt.Errorf("line %d: %w", key.Line, err)
+	p := &Profile{}
+	for _, e := range document.Entries {
+		if err := p.set(e.Key, &e.Value.Node); err != nil {
+			return nil, fmt.Errorf("line %d: %w", e.Line, err)
 		}
 	}
 	return p, p.check()

@@ -11,10 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
+	"github.com/lockstep-kms/lockstep/internal/yamlfile"
 )
 
 // upkeep holds the settings that flags give to every node, in the form of config.yaml.
@@ -50,10 +51,15 @@ func parseRetainSize(s string) (int64, error) {
 
 func readUpkeep(file string) (u upkeep, _ error) {
 	content, err := readText(file)
-	if err == nil && yaml.Unmarshal(content, &u) != nil { // Its error could quote a token.
-		err = fmt.Errorf("%s does not contain valid settings", file)
+	if err != nil {
+		return u, err
 	}
-	return u, err
+
+	document, err := yamlfile.Parse(content)
+	if err != nil || document.Decode(&u) != nil { // Their errors could quote a token.
+		return u, fmt.Errorf("%s does not contain valid settings", file)
+	}
+	return u, nil
 }
 
 // planUpkeep combines --backup-to and --audit-retain-size with the values of earlier runs. It refuses a flag if an
