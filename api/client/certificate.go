@@ -16,7 +16,7 @@ import (
 const (
 	renewalInterval = time.Second
 	renewalWait     = 200 * time.Millisecond // A hung file system must not stop calls.
-	maxPEMBytes     = 1 << 20
+	maxPEMBytes     = 16 << 20
 )
 
 // RenewedCertificate returns a function for [Config.Certificate]. The function returns first, which the caller has

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strconv"
 	"strings"
@@ -138,9 +137,9 @@ func readEnvFile(variable string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	content, err := os.ReadFile(path)
-	if e, ok := errors.AsType[*fs.PathError](err); ok { // Omit the path, which may be a key that was set by mistake.
-		return nil, fmt.Errorf("client: set %s to the path of a readable PEM file: %w", variable, e.Err)
+	content, err := readFile(path, maxPEMBytes)
+	if err != nil {
+		return nil, fmt.Errorf("client: set %s to the path of a readable PEM file: %w", variable, err)
 	}
-	return bytes.TrimPrefix(content, []byte("\ufeff")), err // Some editors add a byte order mark.
+	return bytes.TrimPrefix(content, []byte("\ufeff")), nil // Some editors add a byte order mark.
 }

@@ -114,6 +114,11 @@ func TestFromEnvPrefersSite(t *testing.T) {
 func TestFromEnvRefuses(t *testing.T) {
 	const hidden = "hunter2"
 	empty, junk := fileWith(t, nil), fileWith(t, []byte(hidden))
+	ca, err := transport.NewCA("test", transport.Validity{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	for _, c := range []struct {
 		named     string
 		variables []string
@@ -131,6 +136,7 @@ func TestFromEnvRefuses(t *testing.T) {
 		{"CACERT", []string{"CACERT=" + hidden}},
 		{"CACERT", []string{"CACERT=" + junk}},
 		{"CACERT", []string{"CACERT=" + empty}},
+		{"CACERT", []string{"CACERT=" + fileWith(t, append(ca.CertPEM(), make([]byte, 16<<20)...))}},
 		{"CLIENT_KEY", []string{"CLIENT_KEY=" + hidden}},
 		{"CLIENT_KEY", []string{"CLIENT_CERT=" + empty}},
 		{"CLIENT_CERT", []string{"CLIENT_KEY=" + junk}},

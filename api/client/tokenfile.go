@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -90,20 +87,13 @@ func (f TokenFile) logIn(ctx context.Context, c *Client) (*kms.SessionAnswer, er
 	return s, nil
 }
 
-func readToken(path string) (token []byte, err error) {
-	file, err := os.Open(path)
-	if err == nil {
-		defer file.Close()
-		token, err = io.ReadAll(io.LimitReader(file, maxTokenFile+1))
-	}
-	if e, ok := errors.AsType[*fs.PathError](err); ok { // Omit the path, which may be a secret that was set by mistake.
-		return nil, fmt.Errorf("cannot read the file: %w", e.Err)
-	}
-	if len(token) > maxTokenFile {
-		return nil, errors.New("the file is too large to be a token")
+func readToken(path string) ([]byte, error) {
+	token, err := readFile(path, maxTokenFile)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the file: %w", err)
 	}
 	// A token is ASCII. The other bytes are a byte order mark, or the padding of UTF-16, which PowerShell writes.
-	return slices.DeleteFunc(token, func(b byte) bool { return b == 0 || b > unicode.MaxASCII }), err
+	return slices.DeleteFunc(token, func(b byte) bool { return b == 0 || b > unicode.MaxASCII }), nil
 }
 
 func (f TokenFile) remedy(err error) string {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -129,7 +128,7 @@ func readCertificate(file string) (*x509.Certificate, error) {
 
 // replaceFile saves a file's content in FILE.old, and then writes in place, because containers mount single files.
 func replaceFile(file string, content []byte) error {
-	old, err := os.ReadFile(file)
+	old, err := text.ReadFile(file, text.MaxFileBytes)
 	if err != nil {
 		return err
 	}

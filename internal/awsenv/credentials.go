@@ -7,7 +7,6 @@ import (
 	"crypto/fips140"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -21,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -108,21 +108,8 @@ type tokenFile string
 
 // GetIdentityToken implements stscreds.IdentityTokenRetriever.
 func (f tokenFile) GetIdentityToken() ([]byte, error) {
-	token, err := readFile(string(f))
+	token, err := text.ReadFile(string(f), maxCredentialBytes)
 	return bytes.TrimSpace(token), err
-}
-
-func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxCredentialBytes+1))
-	if len(b) > maxCredentialBytes {
-		return nil, fmt.Errorf("%s is too large", path)
-	}
-	return b, err
 }
 
 // webIdentity exchanges a token for a session of a role.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"unicode"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // ProfileIgnored is part of every ProfileWarning.
@@ -47,7 +49,7 @@ func (env Env) profile(name string) (map[string]string, error) {
 		if path == "" && home == "" {
 			continue
 		}
-		raw, err := readFile(cmp.Or(path, filepath.Join(home, ".aws", f.file)))
+		raw, err := text.ReadFile(cmp.Or(path, filepath.Join(home, ".aws", f.file)), maxCredentialBytes)
 		// Ignore errors for the default paths, because a daemon often has no home directory or may not read it. If an
 		// environment variable names the file, ignore only the error that the file is missing.
 		if err != nil && path != "" && !errors.Is(err, fs.ErrNotExist) {

@@ -13,7 +13,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -126,7 +125,7 @@ func errDamagedBlock(number int, how string) error {
 // ReadPEM reads a file and normalizes it with the function PEM. It does not reject damaged blocks, so that a node can
 // warn about them and still start.
 func ReadPEM(file string) ([]byte, error) {
-	raw, err := os.ReadFile(file)
+	raw, err := ReadFile(file, MaxFileBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import dns from "node:dns";
 import { once } from "node:events";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import http, { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { Socket } from "node:net";
@@ -121,6 +122,13 @@ test("each fault of a setting names its variable but not its value", async () =>
     assert.match(printed, new RegExp(`LOCKSTEP_${name.replace(/[A-Z]/g, "_$&").toUpperCase()}`));
     assert.doesNotMatch(printed, /hunter2/);
   }
+});
+
+test("a huge file is refused", (t) => {
+  const huge = `${process.env.LOCKSTEP_CACERT}.${process.pid}`;
+  t.after(() => rmSync(huge));
+  writeFileSync(huge, readFileSync(process.env.LOCKSTEP_CACERT) + "\n".repeat(16 << 20));
+  for (const cacert of [huge, "/dev/zero"]) assert.throws(() => Client.fromEnv({ cacert }), /LOCKSTEP_CACERT.*EFBIG/);
 });
 
 test("overrides", async (t) => {

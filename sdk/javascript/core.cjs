@@ -62,6 +62,7 @@ const LONGEST_CALL = 300_000; // The cluster remembers an idempotency key for lo
 const AVOID_FOR = 300_000; // After this time, a node that failed regains its place in the list.
 const LONGEST_LOOKUP = 12_000; // enough if two of three name servers are down
 const MAX_RESPONSE = 16 << 20;
+const MAX_PEM = 16 << 20;
 const MAX_BATCH_BYTES = 60 << 10; // A node serves fewer requests at a time if they exceed 64 KiB.
 
 const NONCE = 12;
@@ -909,6 +910,22 @@ function spread(nodes, setting) {
   return order;
 }
 
+/** @param {import("node:fs").PathLike} path A file or a pipe, which need not end. */
+function readPEM(path) {
+  const file = builtin.fs.openSync(path, "r");
+  try {
+    const buffer = Buffer.allocUnsafe(MAX_PEM + 1); // Only the part that is filled takes memory.
+    for (let size = 0; size <= MAX_PEM;) {
+      const read = builtin.fs.readSync(file, buffer, size, buffer.length - size, null);
+      if (!read) return Buffer.from(buffer.subarray(0, size));
+      size += read;
+    }
+    throw Object.assign(new RangeError("the file is too large"), { code: "EFBIG" });
+  } finally {
+    builtin.fs.closeSync(file);
+  }
+}
+
 /** The TLS context, which is replaced when the client certificate is renewed. */
 class TLS {
   checkAt = Infinity;
@@ -924,13 +941,13 @@ class TLS {
   constructor({ cacert, clientCert, clientKey }) {
     let remedy = "set LOCKSTEP_CACERT to the path of a readable PEM file";
     try {
-      this.#ca = cacert ? builtin.fs.readFileSync(cacert) : undefined;
+      this.#ca = cacert ? readPEM(cacert) : undefined;
       if (this.#ca) new builtin.crypto.X509Certificate(this.#ca); // createSecureContext accepts any text.
 
       remedy = "set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a certificate and its key, " +
         "without a passphrase";
       const paths = clientCert || clientKey ? [clientCert ?? "", clientKey ?? ""] : [];
-      this.context = this.#newContext(paths.map((path) => builtin.fs.readFileSync(path)));
+      this.context = this.#newContext(paths.map(readPEM));
       const { statSync } = builtin.fs;
       if (paths.length && paths.every((path) => typeof path === "string" && statSync(path).isFile())) {
         this.#files = paths.map((path) => ({ path: builtin.path.resolve(path), owner: statSync(path).uid }));
@@ -959,7 +976,8 @@ class TLS {
     try {
       const pair = await Promise.all(this.#files.map(async ({ path, owner }) => {
         const info = await builtin.fs.promises.stat(path);
-        return info.isFile() && info.uid === owner ? builtin.fs.promises.readFile(path) : Buffer.alloc(0);
+        const isUsable = info.isFile() && info.uid === owner && info.size <= MAX_PEM;
+        return isUsable ? builtin.fs.promises.readFile(path) : Buffer.alloc(0);
       }));
       // createSecureContext would accept a key of another type.
       const { createPrivateKey, X509Certificate } = builtin.crypto;

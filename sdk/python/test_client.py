@@ -4,6 +4,7 @@ import multiprocessing
 import os
 import pickle
 import socket
+import tempfile
 import threading
 import time
 import traceback
@@ -191,6 +192,13 @@ class Settings(Case):
                     printed = traceback.format_exc()
                 self.assertIn(f"LOCKSTEP_{name.upper()}", printed)
                 self.assertNotIn("hunter2", printed)
+
+    def test_huge_file_is_refused(self):
+        with tempfile.NamedTemporaryFile() as huge, open(os.environ["LOCKSTEP_CACERT"], "rb") as ca:
+            huge.write(ca.read() + b"\n" * (16 << 20))
+            huge.flush()
+            for path in (huge.name, "/dev/zero"):
+                self.assertRaisesRegex(ValueError, "LOCKSTEP_CACERT.*too large", Client.from_env, cacert=path)
 
     def test_printing_hides_credentials(self):
         addr = os.environ["LOCKSTEP_ADDR"].replace("//", "//user:hunter2@")

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
@@ -109,7 +109,7 @@ func (m marks) encodeFile() []byte {
 
 // readMarksFile returns no marks for a missing file.
 func readMarksFile(path string) (m marks, body []byte, err error) {
-	body, err = os.ReadFile(path)
+	body, err = text.ReadFile(path, text.MaxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return marks{}, nil, nil
 	} else if err != nil {

@@ -4,24 +4,22 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"reflect"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/internal/yamlfile"
 )
 
 // readFile fills the struct v from the YAML file at path. Every problem is reported, with its line and the setting.
 func readFile(v reflect.Value, path string) error {
-	raw, err := os.ReadFile(path)
+	raw, err := text.ReadFile(path, 1<<20)
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)
 	}
-	if len(raw) > 1<<20 {
-		return fmt.Errorf("configuration %s is larger than 1 MiB", path)
-	}
+
 	doc, err := yamlfile.Parse(raw)
 	if err != nil {
 		return fmt.Errorf("configuration %s: %w", path, err)

@@ -62,6 +62,7 @@ _NOT_APPLIED = ("invalid_state", "already_exists", "idempotency_mismatch", "vali
 _LONGEST_CALL = 300  # seconds, within which the cluster remembers an idempotency key
 _AVOID_FOR = 300  # seconds, after which a node that failed regains its place in the list
 _MAX_RESPONSE = 16 << 20
+_MAX_PEM = 16 << 20
 _MAX_BATCH_BYTES = 60 << 10  # A node serves fewer requests at a time if they exceed 64 KiB.
 
 
@@ -690,6 +691,7 @@ class _TLS:
 
 def _tls_context(cacert: _Path, cert: _Path, key: _Path, cadata: bytes | str = b"") -> ssl.SSLContext:
     try:
+        _check_sizes(cacert)
         context = ssl.create_default_context(cafile=cacert or None, cadata=cadata or None)
     except OSError as error:
         raise ValueError(f"set LOCKSTEP_CACERT to the path of a readable PEM file: {error.strerror}") from None
@@ -697,11 +699,19 @@ def _tls_context(cacert: _Path, cert: _Path, key: _Path, cadata: bytes | str = b
 
     if cert or key:
         try:
+            _check_sizes(cert, key)
             context.load_cert_chain(cert or "", key or "", password="")
         except OSError as error:
             raise ValueError("set LOCKSTEP_CLIENT_CERT and LOCKSTEP_CLIENT_KEY to the PEM files of a certificate and "
                              f"its key, without a passphrase: {error.strerror}") from None
     return context
+
+
+def _check_sizes(*paths: _Path) -> None:
+    """OpenSSL reads the files itself, and would never reach the end of /dev/zero."""
+    for found in (os.stat(path) for path in paths if path):
+        if stat.S_ISCHR(found.st_mode) or stat.S_ISBLK(found.st_mode) or found.st_size > _MAX_PEM:
+            raise OSError(None, "it is a device, or too large")
 
 
 def _all_succeeded(results: list[Any]) -> list[Any]:

@@ -23,6 +23,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // secrets holds the key shares and the root access key of a dev cluster. They are stored in dev.json, so that a
@@ -159,7 +160,7 @@ func (d *cluster) checkRange(first int) error {
 }
 
 func (d *cluster) loadSecrets() error {
-	raw, err := os.ReadFile(filepath.Join(d.dir, "dev.json"))
+	raw, err := text.ReadFile(filepath.Join(d.dir, "dev.json"), text.MaxFileBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -299,8 +300,17 @@ func (d *cluster) firstExitError() error {
 
 // lastLines returns up to n of the lines that follow an offset in a file.
 func lastLines(path string, offset int64, n int) string {
-	raw, _ := os.ReadFile(path)
-	raw = raw[min(offset, int64(len(raw))):]
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+
+	const tailBytes = 64 << 10
+	size, _ := f.Seek(0, io.SeekEnd)
+	raw := make([]byte, tailBytes)
+	read, _ := f.ReadAt(raw, max(offset, size-tailBytes))
+	raw = raw[:read]
 	lines := strings.Split(strings.TrimSpace(string(raw)), "\n")
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }

@@ -160,7 +160,7 @@ func sendControlRequest(ctx context.Context, basePort int, request string) (stri
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(time.Minute))
 	fmt.Fprintln(conn, request)
-	response, err := io.ReadAll(conn)
+	response, err := io.ReadAll(io.LimitReader(conn, 1<<20))
 	if err != nil || len(response) == 0 {
 		return "", errors.New("'lockstep dev' exited before it responded")
 	}

@@ -45,9 +45,9 @@ type peer struct {
 }
 
 func (p *peer) connect(ctx context.Context) error {
-	cert, err := tls.LoadX509KeyPair(filepath.Join(p.dir, "cert.pem"), filepath.Join(p.dir, "key.pem"))
+	cert, err := transport.LoadPair(filepath.Join(p.dir, "cert.pem"), filepath.Join(p.dir, "key.pem"))
 	if err != nil {
-		return fmt.Errorf("cert.pem and key.pem in %s: %w", p.dir, err)
+		return err
 	}
 	roots, err := transport.LoadPool(filepath.Join(p.dir, "ca.pem"))
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -256,17 +255,9 @@ func canonical(addr string) string {
 }
 
 func readText(file string) ([]byte, error) {
-	f, err := os.Open(file)
+	raw, err := text.ReadFile(file, maxFileBytes)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(raw) > maxFileBytes {
-		return nil, fmt.Errorf("%s is larger than %d bytes", file, maxFileBytes)
 	}
 	content, err := text.Decode(raw)
 	if err != nil {

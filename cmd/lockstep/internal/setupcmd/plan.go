@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -255,17 +254,9 @@ func readNodes(file string) ([]node, error) {
 }
 
 func readText(file string) ([]byte, error) {
-	f, err := os.Open(file)
+	raw, err := text.ReadFile(file, maxListBytes)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxListBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(raw) > maxListBytes {
-		return nil, fmt.Errorf("%s is larger than %d bytes", file, maxListBytes)
 	}
 	content, err := text.Decode(raw)
 	if err != nil {
