@@ -59,7 +59,7 @@ func (n *node) reloadTLSFiles(ctx context.Context, now time.Time) (notes []warni
 	if err := n.renewAPI(now); err != nil {
 		notes = append(notes, apiTLSWarning(err))
 	}
-	return slices.Concat(notes, n.renewKMIP(now), n.renewPeer(ctx), n.renewSinks(), n.renewKeyStores(now))
+	return slices.Concat(notes, n.renewKMIP(now), n.renewPeer(ctx), n.renewSinks(now), n.renewKeyStores(now))
 }
 
 // renewPeer renews the certificate and the trusted CAs of the peer port. Nodes recognize each other by key and CA, so a
@@ -154,16 +154,13 @@ func (c *credentials) addCAs(cas [][]byte) {
 
 // renewSinks checks the TLS files of the syslog sinks for changes. It returns a warning for each sink whose files are
 // unusable. It need not update the sinks, because they read the files again for each new connection.
-func (n *node) renewSinks() (notes []warning) {
+func (n *node) renewSinks(now time.Time) (notes []warning) {
 	held := *n.files.sinks.Load()
 	next := make([]*credentials, len(held))
 	for i, text := range n.cfg.Audit.Sinks {
 		u, err := sink.Parse(text)
 		if err == nil {
-			next[i], err = readCredentials(sinkTLSFiles(u))
-		}
-		if err == nil {
-			err = next[i].incompleteErr
+			next[i], err = renewSink(u, held[i], now)
 		}
 		if err != nil {
 			next[i] = held[i]
@@ -173,6 +170,18 @@ func (n *node) renewSinks() (notes []warning) {
 	}
 	n.files.sinks.Store(&next)
 	return notes
+}
+
+// renewSink reads the TLS files of a sink again, and returns an error if they must not replace held.
+func renewSink(u sink.URL, held *credentials, now time.Time) (*credentials, error) {
+	next, err := readCredentials(sinkTLSFiles(u))
+	switch {
+	case err != nil:
+		return nil, err
+	case next.incompleteErr != nil || sameChain(next.cert, held.cert):
+		return next, next.incompleteErr
+	}
+	return next, checkValidity(next.cert.Leaf, now)
 }
 
 // syslogTLS returns the TLS configuration for connecting to syslog collectors.

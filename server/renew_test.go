@@ -254,6 +254,13 @@ func TestRenewedForCollector(t *testing.T) {
 		return [32]byte{}
 	}
 	first := next()
+	issueNode(t, ca, f, "node-0", transport.Validity{From: time.Now().Add(time.Hour)})
+	for range 3 {
+		if next() != first {
+			t.Fatal("the collector sees a certificate that is not valid yet")
+		}
+	}
+
 	issueNode(t, ca, f, "node-0", transport.Validity{})
 	renewed, err := readCredentials(f)
 	if err != nil {

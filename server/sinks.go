@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/sink"
@@ -83,10 +84,11 @@ func (s *Server) openSink(c config.Audit, text string) (audit.Sink, error) {
 			return nil, err
 		}
 		renewed := func() *tls.Config {
-			files, err := readCredentials(sinkTLSFiles(u))
-			if err != nil || files.incompleteErr != nil { // renewSinks reports this problem.
+			next, err := renewSink(u, files, time.Now())
+			if err != nil { // renewSinks reports this problem.
 				return nil
 			}
+			files = next
 			return files.syslogTLS()
 		}
 		// The sink does not connect until its first write.

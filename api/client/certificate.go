@@ -20,8 +20,8 @@ const (
 )
 
 // RenewedCertificate returns a function for [Config.Certificate]. The function returns first, which the caller has
-// just read from the two PEM files, until they hold another complete pair. It checks them at most once a second. It
-// reads only regular files whose owners have not changed.
+// just read from the two PEM files, until they hold another complete pair whose certificate is valid at that time. It
+// checks them at most once a second. It reads only regular files whose owners have not changed.
 func RenewedCertificate(first tls.Certificate, certFile, keyFile string) func() *tls.Certificate {
 	r := &renewal{current: &first, checked: time.Now()}
 	for i, name := range []string{certFile, keyFile} {
@@ -67,10 +67,12 @@ func (r *renewal) check(done func()) {
 	defer clear(key)
 	pair, err := tls.X509KeyPair(chain, key)
 	isWhole := bytes.Count(chain, []byte("-----BEGIN CERT")) == len(pair.Certificate) // It skips a cut-off issuer.
+	now := time.Now()
+	isValid := err == nil && !now.Before(pair.Leaf.NotBefore) && !now.After(pair.Leaf.NotAfter)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err == nil && isWhole && !slices.EqualFunc(pair.Certificate, r.current.Certificate, bytes.Equal) {
+	if isValid && isWhole && !slices.EqualFunc(pair.Certificate, r.current.Certificate, bytes.Equal) {
 		r.current = &pair
 	}
 	r.checked = time.Now()

@@ -215,6 +215,51 @@ func TestRenewedClientCertificate(t *testing.T) {
 	})
 }
 
+func TestClientSwitchesOnlyToAValidCertificate(t *testing.T) {
+	t.Parallel()
+	ca, err := transport.NewCA("clients", transport.Validity{})
+	check(t, err)
+
+	inEach(t, languages, func(t *testing.T, language string) {
+		var shown atomic.Pointer[x509.Certificate]
+		env := startTLS(t, httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+			shown.Store(q.TLS.PeerCertificates[0])
+			fmt.Fprint(w, "{}")
+		})))
+		file := filepath.Join(t.TempDir(), "both.pem")
+		issue := func(name string, v transport.Validity) {
+			pair, err := ca.IssueServer([]string{name}, v)
+			check(t, err)
+			check(t, os.WriteFile(file, slices.Concat(pair.KeyPEM, pair.CertPEM, ca.CertPEM()), 0o600))
+		}
+
+		issue("old", transport.Validity{})
+		d := startDriver(t, language, append(env, "LOCKSTEP_CLIENT_CERT="+file, "LOCKSTEP_CLIENT_KEY="+file)...)
+		showsRenewed := func() error {
+			d.want("", encrypt())
+			c := shown.Load()
+			if now := time.Now(); now.Before(c.NotBefore) || now.After(c.NotAfter) {
+				t.Fatalf("at %v, the client shows a certificate for %v to %v", now, c.NotBefore, c.NotAfter)
+			}
+			if c.DNSNames[0] != "renewed" {
+				return fmt.Errorf("the client shows the %s certificate", c.DNSNames[0])
+			}
+			return nil
+		}
+		_ = showsRenewed()
+
+		issue("expired", transport.Validity{From: time.Now().Add(-time.Hour), For: time.Minute})
+		for end := time.Now().Add(1200 * time.Millisecond); time.Now().Before(end); { // It looks once a second.
+			_ = showsRenewed()
+			<-time.After(50 * time.Millisecond)
+		}
+
+		// Dates from 2050 on have another encoding.
+		issue("renewed", transport.Validity{From: time.Now().Add(3 * time.Second), For: 50 * 365 * 24 * time.Hour})
+		wait.For(t, 20*time.Second, "the renewal", showsRenewed)
+	})
+}
+
 // balance returns the URL of a TCP load balancer. It sends each new connection to the node that is current then.
 func balance(t *testing.T, current *atomic.Pointer[testcluster.Node]) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")

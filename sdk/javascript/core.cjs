@@ -979,9 +979,11 @@ class TLS {
         const isUsable = info.isFile() && info.uid === owner && info.size <= MAX_PEM;
         return isUsable ? builtin.fs.promises.readFile(path) : Buffer.alloc(0);
       }));
-      // createSecureContext would accept a key of another type.
       const { createPrivateKey, X509Certificate } = builtin.crypto;
-      if (!this.#cert?.equals(pair[0]) && new X509Certificate(pair[0]).checkPrivateKey(createPrivateKey(pair[1]))) {
+      const leaf = new X509Certificate(pair[0]);
+      const isValid = Date.parse(leaf.validFrom) <= Date.now() && Date.now() <= Date.parse(leaf.validTo);
+      // createSecureContext would accept a key of another type.
+      if (isValid && !this.#cert?.equals(pair[0]) && leaf.checkPrivateKey(createPrivateKey(pair[1]))) {
         this.context = this.#newContext(pair);
       }
     } catch {

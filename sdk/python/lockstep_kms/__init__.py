@@ -683,10 +683,28 @@ class _TLS:
 
     def renew(self) -> None:
         files = self.stat()
-        if files and self.files and files[0] == self.files[0] and files != self.files:
-            with contextlib.suppress(ValueError):  # The pair may be half written.
-                self.context = _tls_context(None, self.paths[0], self.paths[1], self.cas)
-                self.files = files
+        if not files or not self.files or files[0] != self.files[0] or files == self.files:
+            return
+
+        with contextlib.suppress(OSError, ValueError):  # The pair may be half written.
+            if _is_valid_now(self.paths[0]):
+                context = _tls_context(None, self.paths[0], self.paths[1], self.cas)
+                if self.stat() == files:  # Otherwise it may have loaded another certificate than the valid one.
+                    self.context = context
+                    self.files = files
+
+
+def _is_valid_now(cert: str) -> bool:
+    """Checks the dates of the first certificate in a file. The ssl module has no function for that."""
+    with open(cert, "rb") as file:
+        pem = re.search(rb"-----BEGIN [A-Z0-9 ]*CERTIFICATE-----([^-]*)", file.read(_MAX_PEM))
+    date = rb"(?:\x17\x0d|\x18\x0f)(\d{12}|\d{14})Z"  # a UTCTime or a GeneralizedTime: RFC 5280, section 4.1.2.5
+    validity = re.search(date + date, base64.b64decode(pem[1])) if pem else None
+    if not validity:
+        return False
+
+    start, end = (d if len(d) == 14 else (b"20" if d < b"50" else b"19") + d for d in validity.groups())
+    return bool(start <= time.strftime("%Y%m%d%H%M%S", time.gmtime()).encode() <= end)
 
 
 def _tls_context(cacert: _Path, cert: _Path, key: _Path, cadata: bytes | str = b"") -> ssl.SSLContext:
