@@ -76,6 +76,13 @@ func TestNodeWithAnotherPartitionDoesNotServe(t *testing.T) {
 	restartWith(second, partition("aws"))
 	refusesForItsPartition(t, c, second, key)
 	check(t, roundTrip(background(t), key, third.Client(), third.Client()))
+	restartWith(third, partition("aws"))
+	refusesForItsPartition(t, c, third, key)
+
+	// The outvoted nodes accept a node that is corrected.
+	restartWith(wrong, partition("aws-us-gov"))
+	wrong.Unseal()
+	wrong.WaitServing()
 
 	c.Stop()
 	for _, n := range c.Nodes {
@@ -203,17 +210,24 @@ func TestRunningNodeWarnsThatItWouldNotStart(t *testing.T) {
 		})
 	}
 
-	for _, file := range []string{filepath.Join(n.Dir, "config.yaml"), n.Config.PeerTLS.KeyFile} {
+	configFile := filepath.Join(n.Dir, "config.yaml")
+	for _, tt := range []struct{ file, format string }{
+		{configFile, "hunter2: hunter2\n%s"},
+		{configFile, "%s---\nhunter2: hunter2\n"},
+		{configFile, "%sissuer_hosts: &hunter2 [*hunter2]\n"},
+		{n.Config.PeerTLS.KeyFile, "hunter2%.0s"},
+	} {
+		file := tt.file
 		intact, err := os.ReadFile(file)
 		check(t, err)
-		check(t, os.WriteFile(file, []byte("hunter2: hunter2\n"), 0o600))
+		check(t, os.WriteFile(file, fmt.Appendf(nil, tt.format, intact), 0o600))
 		mayStop(false)
 		createKey(t, n.Client(), "it keeps serving")
 		check(t, os.WriteFile(file, intact, 0o600))
 		mayStop(true)
 	}
 
-	check(t, os.Remove(filepath.Join(n.Dir, "config.yaml")))
+	check(t, os.Remove(configFile))
 	n.Renew()
 	c.Eventually(30*time.Second, "a warning of the missing file", func(ctx context.Context) error {
 		if h, err := n.Client().Health(ctx); err != nil || !strings.Contains(h.Warning, "--check") {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -22,17 +23,17 @@ const (
 // partitionReport is a node's response to methodPartition. The zero value stands for a release that has none.
 type partitionReport struct {
 	Partition string `cbor:"1,keyasint"`
-	Confirmed bool   `cbor:"2,keyasint"` // Most voters have had this partition since the node started.
+	Confirmed bool   `cbor:"2,keyasint"` // Partition is the cluster's, which may differ from the node's own.
 
 	votes bool // set by the node that asked
 }
 
 // partitionVerdict says whether a node may serve.
 type partitionVerdict struct {
-	serves  bool
-	final   bool   // No later report changes it. If the node serves, its partition is confirmed.
-	dissent string // set if another node disagrees, and this one serves because older releases cannot decide
-	problem string // set if another node disagrees, and this one does not serve
+	serves    bool
+	confirmed string // the cluster's partition, once it is known. No later report changes the verdict.
+	dissent   string // set if another node disagrees, and this one serves because older releases cannot decide
+	problem   string // set if another node disagrees, and this one does not serve
 }
 
 // partitionGuard holds the verdict on this node's partition.
@@ -77,12 +78,13 @@ func (g *partitionGuard) await(ctx context.Context) error {
 	return g.check()
 }
 
+// servePartition reports the cluster's partition once that is known, so that outvoted nodes never form a majority.
 func (n *node) servePartition(context.Context, struct{}) (partitionReport, error) {
-	v := n.partition.verdict.Load()
-	return partitionReport{Partition: n.cfg.Partition, Confirmed: v.final && v.serves}, nil
+	confirmed := n.partition.verdict.Load().confirmed
+	return partitionReport{Partition: cmp.Or(confirmed, n.cfg.Partition), Confirmed: confirmed != ""}, nil
 }
 
-// comparePartitions runs until the verdict is final.
+// comparePartitions runs until the cluster's partition is confirmed.
 func (n *node) comparePartitions(ctx context.Context) {
 	for decided := false; ; {
 		voters, others := n.cluster.Roll()
@@ -96,7 +98,7 @@ func (n *node) comparePartitions(ctx context.Context) {
 			decided = true
 			close(n.partition.decided)
 		}
-		if v.final {
+		if v.confirmed != "" {
 			return
 		}
 
@@ -151,11 +153,12 @@ func judgePartition(own string, reports []partitionReport, voters int, was parti
 		}
 		switch wins := r.Confirmed || (r.Partition != "" && counts[r.Partition] > voters/2); {
 		case wins && r.Partition == own:
-			return partitionVerdict{serves: true, final: true}
+			return partitionVerdict{serves: true, confirmed: own}
 		case wins:
-			return partitionVerdict{final: true, problem: fmt.Sprintf("its partition is %q, but the cluster's is %q: "+
-				"set 'partition: %[2]s' in its configuration, and restart it. To change the partition on purpose, "+
-				"stop all nodes before you start any", own, r.Partition)}
+			problem := fmt.Sprintf("its partition is %q, but the cluster's is %q: set 'partition: %[2]s' in its "+
+				"configuration, and restart it. To change the partition on purpose, stop all nodes before you "+
+				"start any", own, r.Partition)
+			return partitionVerdict{confirmed: r.Partition, problem: problem}
 		case r.votes && r.Partition != "" && r.Partition != own:
 			other = r.Partition
 		}
