@@ -190,6 +190,21 @@ client_certificates: yes
 	}
 }
 
+// The file has every form that the setup command of releases 3 to 9 writes, with values that need care in YAML.
+func TestFileOfAnEarlierSetup(t *testing.T) {
+	cfg, err := Load("testdata/setup-release-9.yaml", noEnv, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	got := fmt.Sprintln(cfg.Name, cfg.Site, cfg.PeerListen, cfg.APIAddr, cfg.Peers[2].Name, cfg.Backup.To,
+		cfg.OperatorAccountID, cfg.Regions)
+	const want = "1e3 no [::1]:22500 https://[::1]:22400 007 /mnt/a b#c 012345678901 [us-gov-west-1 us-gov-east-1]\n"
+	if got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // TestEverySettingHasAFlagAVariableAndHelp walks the Node struct. A setting that lacks one of the three would be
 // available only in the file, and a setting that nothing reads would mislead users.
 func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {

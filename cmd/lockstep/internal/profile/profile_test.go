@@ -29,6 +29,11 @@ func TestAProfileIsReadAsWritten(t *testing.T) {
 	if err != nil || len(got.Addrs) != 2 || got.Account != "000000000012" || got.Role != "" {
 		t.Errorf("as people type it: %+v, %v", got, err)
 	}
+
+	got, err = parse([]byte("# A profile\naddr:\n    - https://[::1]:8200\naccount: \"007\"\ninit_token: 'a: #b'\n"))
+	if err != nil || got.Addrs[0] != "https://[::1]:8200" || got.Account != "007" || got.InitToken != "a: #b" {
+		t.Errorf("as releases 3 to 9 write it: %+v, %v", got, err)
+	}
 }
 
 var wrongProfiles = map[string]string{
