@@ -131,6 +131,60 @@ func TestAllVotersWithoutTheirLogs(t *testing.T) {
 	createKey(t, c.Client(), "after")
 }
 
+// One machine is gone, and another has lost its log. Only the third has the newest key.
+func TestDoctorAdvisesTheFailoverFromTheIntactNode(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T) *testcluster.Cluster{
+		"with snapshots": func(t *testing.T) *testcluster.Cluster {
+			c, _ := withSnapshots(t, 3)
+			return c
+		},
+		"without": func(t *testing.T) *testcluster.Cluster {
+			t.Parallel()
+			return testcluster.Start(t, testcluster.Options{})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := start(t)
+			intact, forgetful, gone := c.Leader(), c.Followers()[0], c.Followers()[1]
+			key := createKey(t, intact.Client(), "newest")
+			gone.Stop()
+			forgetful.Stop()
+			c.EndInvariants()
+			check(t, os.Remove(logFile(forgetful)))
+			forgetful.Start()
+
+			advice := "fail over to the intact data of " + intact.Name + ": 'lockstep operator failover --unseal'"
+			c.Eventually(20*time.Second, "the advice", func(ctx context.Context) error {
+				doctor := exec.CommandContext(ctx, testcluster.Binary(t), "doctor")
+				doctor.Env = environment(c)
+				out, _ := doctor.CombinedOutput()
+				said := strings.Join(strings.Fields(string(out)), " ")
+				if strings.Contains(said, "operator recover") {
+					t.Fatalf("got %s, want no advice to recover", out)
+				}
+				if !strings.Contains(said, advice) || !strings.Contains(said, "raft.db") {
+					return notYet("%s", out)
+				}
+				return nil
+			})
+
+			says(t, c, true, "operator failover --unseal --yes")
+			c.Eventually(time.Minute, "both nodes vote", func(ctx context.Context) error {
+				if h, err := intact.Client().Health(ctx); err != nil || h.Voters != 2 {
+					return notYet("%+v, %v", h, err)
+				}
+				return nil
+			})
+			if h, err := forgetful.Client().Health(background(t)); err != nil || h.Sealed {
+				forgetful.Unseal()
+			}
+			forgetful.WaitServing()
+			check(t, roundTrip(background(t), key, intact.Client(), forgetful.Client()))
+		})
+	}
+}
+
 func TestOneVoterWithoutItsLogRepairsItself(t *testing.T) {
 	c, _ := withSnapshots(t, 3)
 	n := c.Followers()[0]

@@ -190,9 +190,9 @@ func TestFailoverFreesAForgetfulNode(t *testing.T) {
 			c.t.Errorf("got %q from the node that knows least, want no advice to recover", why)
 		}
 
-		_, err := intact.r.Failover(context.Background(), &FailoverRequest{}, func([]byte) error { return nil })
-		if err != nil {
-			c.t.Fatal(err)
+		a, err := intact.r.Failover(context.Background(), &FailoverRequest{}, func([]byte) error { return nil })
+		if err != nil || a.From != intact.name || !slices.Equal(a.LeftBehind, []string{"node3"}) {
+			c.t.Fatalf("got %+v, %v, want a failover from node1 that leaves only node3 behind", a, err)
 		}
 		c.writeEverywhere("after the failover")
 		c.waitSure("node2")

@@ -62,7 +62,7 @@ func (n *Node) registerSites() {
 	rpc.Handle(n.transport, methodSwitchover, n.OnlyMembers, n.serveSwitchover)
 	rpc.Handle(n.transport, methodAwaitPresent, n.OnlyMembers, n.presentMembers.serve)
 	rpc.HandlePeer(n.transport, methodSurvey, transport.AnyPeer, n.serveSurvey)
-	rpc.Handle(n.transport, methodPledge, n.OnlyMembers, n.servePledge)
+	rpc.Handle(n.transport, methodPledge, n.mayFailOver, n.servePledge)
 	rpc.Handle(n.transport, methodFailover, n.OnlyMembers, n.serveFailover)
 }
 

@@ -50,10 +50,20 @@ func (r surveyReport) isAt(site string) bool { return site == "" || r.Site == si
 
 func (n *Node) serveSurvey(ctx context.Context, p transport.Peer, _ empty) (surveyReport, error) {
 	r := n.surveyReport(ctx)
-	if !n.IsMember(p) { // The caller may be a member that this node has not heard of, and must learn of a leader.
+	// The caller may be a member that this node has not heard of, and must learn of a leader.
+	if err := n.mayFailOver(ctx, p); err != nil {
 		return surveyReport{Leader: r.Leader, Silence: r.Silence, Unfit: "it does not know node " + p.Name}, nil
 	}
 	return r, nil
+}
+
+// mayFailOver admits the nodes that may include this one in a failover. A node that has lost its whole state knows no
+// members, and admits any node, as it does for Raft.
+func (n *Node) mayFailOver(ctx context.Context, p transport.Peer) error {
+	if n.raft.Doubt() == consensus.DoubtDataLost && len(n.raft.Servers()) == 0 {
+		return nil
+	}
+	return n.OnlyMembers(ctx, p)
 }
 
 func (n *Node) surveyReport(ctx context.Context) surveyReport {
