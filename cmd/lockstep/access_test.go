@@ -229,11 +229,12 @@ func TestEmptyGuards(t *testing.T) {
 	for _, line := range []string{"file decrypt --key=", "decrypt --key=", "re-encrypt k --from=",
 		"file decrypt --out=",
 		"user create u --boundary=", "key create --policy=", "key allow k --user u --to=", "key disable k --wait=",
+		"secret put kv/a a=b --profile=", "encrypt k --addr=", "key create --region=",
 		"key disable k --profile=", "operator init --recipient=", "assume-role r --policy-file=",
 		"operator snapshot merge f --key=", "audit verify f --checkpoint=", "key delete-material k --material-id="} {
 		root.gets(2, line, "is empty")
 	}
-	root.does("key create --description= --region=", "key list --marker=")
+	root.does("key create --description=", "key list --marker=")
 }
 
 func TestPublicKeyDestroysNoFile(t *testing.T) {

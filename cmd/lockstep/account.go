@@ -40,8 +40,8 @@ func (a commands) accountAlias() *cobra.Command {
 					cli.Row(w, alias)
 				}
 			}),
-		cli.Command(a.App, cli.Grave(&cobra.Command{Use: "delete ALIAS", Short: "Remove your account's alias",
-			Example: "  lockstep account alias delete shop-production"}),
+		cli.Command(a.App, &cobra.Command{Use: "delete ALIAS", Short: "Remove your account's alias",
+			Example: "  lockstep account alias delete shop-production"},
 			cli.NewEmptyOperation(kms.OpDeleteAccountAlias, (*client.Client).DeleteAccountAlias), drop,
 			cli.ArgsInto(&drop.AccountAlias),
 			cli.PrintSentence(func() string { return "The account alias was removed." })))
@@ -86,14 +86,14 @@ func (a commands) accountList() *cobra.Command {
 
 func (a commands) accountSuspend() *cobra.Command {
 	r := &kms.AccountRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "suspend ACCOUNT", Short: "Block an account until you resume it",
+	cmd := &cobra.Command{Use: "suspend ACCOUNT", Short: "Block an account until you resume it",
 		Long: `Blocks an account's credentials, sessions and logins in all APIs, and stops other accounts from using
 its keys. It also blocks the role sessions that its identities obtained in other accounts. Suspending an account never
 requires two-person approval. Scheduled rotations and deletions continue.
 
 If the account's root access key was stolen, run 'lockstep operator root-access-key --tenant ID' to replace that key
 and end its sessions before you resume the account.`,
-		Example: "  lockstep account suspend 111122223333 --wait all"})
+		Example: "  lockstep account suspend 111122223333 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSuspendAccount, (*client.Client).SuspendAccount), r,
 		cli.ArgsInto(&r.AccountID), printSuspension)
 }
@@ -113,10 +113,10 @@ func printSuspension(w io.Writer, a *kms.AccountAnswer) {
 
 func (a commands) accountDisable() *cobra.Command {
 	r := &kms.AccountRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account permanently",
+	cmd := &cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account permanently",
 		Long: "Permanently blocks an account's credentials, sessions and keys. To block them reversibly, use " +
 			"'lockstep account suspend'.",
-		Example: "  lockstep account disable 111122223333 --wait all"})
+		Example: "  lockstep account disable 111122223333 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableAccount, (*client.Client).DisableAccount), r,
 		cli.ArgsInto(&r.AccountID), func(w io.Writer, answer *kms.AccountAnswer) {
 			cli.Pairs(w, "ACCOUNT", answer.Account.AccountID, "NAME", answer.Account.Name, "DISABLED", answer.Account.Disabled)

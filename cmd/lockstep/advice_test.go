@@ -69,22 +69,3 @@ func TestAdviceForEveryCommand(t *testing.T) {
 		}
 	}
 }
-
-func TestGraveCommandsRefuseTwoClusters(t *testing.T) {
-	t.Parallel()
-	n, named, dir := &node{}, serve(t, &node{}), t.TempDir()
-	env := serve(t, n)
-	saveFile(t, dir+"/profile.yaml", "addr: "+named["LOCKSTEP_ADDR"])
-	for _, line := range []string{"operator unseal", "operator snapshot release --yes", "key schedule-deletion k",
-		"secret destroy-all s", "custom-key-store disconnect s"} {
-		var said strings.Builder
-		code := run(t.Context(), append(strings.Fields(line), "--profile", dir), cli.Streams{Out: &said, Err: &said,
-			In: strings.NewReader("share"), Env: func(name string) string { return env[name] }})
-		if code != 1 || !strings.Contains(said.String(), "nothing was done") || len(n.calls) > 0 {
-			t.Errorf("%s: %d, %d requests: %s", line, code, len(n.calls), &said)
-		}
-	}
-	// Other commands follow the variable, and --addr settles the matter.
-	outputOf(t, env, "", "key", "list", "--profile", dir)
-	outputOf(t, env, "", "alias", "delete", "alias/a", "--profile", dir, "--addr", env["LOCKSTEP_ADDR"])
-}

@@ -18,6 +18,7 @@ import (
 func TestEveryEmptyFlag(t *testing.T) {
 	refusing := map[string][]string{}
 	uses := map[string]int{}
+	var got []string
 	root := newRootCommand(cli.SystemStreams(), cobra.ShellCompRequestCmd)
 	for queue := root.Commands(); len(queue) > 0; queue = slices.Concat(queue[1:], queue[0].Commands()) {
 		cmd := queue[0]
@@ -37,6 +38,12 @@ func TestEveryEmptyFlag(t *testing.T) {
 				continue // Its type has no empty value.
 			}
 			refused := cli.CheckEmptyFlags(&alone) != nil
+			if f.Name == "addr" || f.Name == "profile" || f.Name == "region" { // Only the exceptions are recorded.
+				if !refused {
+					got = append(got, "--"+f.Name+" may be empty in "+path)
+				}
+				continue
+			}
 			if refused || path != "server" { // The flags of the server are its settings.
 				uses[f.Name]++
 			}
@@ -48,7 +55,6 @@ func TestEveryEmptyFlag(t *testing.T) {
 			}
 		}
 	}
-	var got []string
 	for _, name := range slices.Sorted(maps.Keys(uses)) {
 		switch commands := refusing[name]; {
 		case len(commands) == 0:

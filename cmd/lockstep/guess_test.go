@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -48,7 +49,7 @@ func TestNoSlipSuggestsARemoval(t *testing.T) {
 	for _, removal := range removals {
 		for _, name := range removal.commands {
 			cmd, _, _ := root.Find(strings.Fields(name))
-			if !cli.IsGrave(cmd) {
+			if slices.Contains(writingVerbs, cmd.Name()) {
 				continue
 			}
 			word := cmd.Name()

@@ -10,13 +10,18 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
+// writingVerbs name the commands in removals whose purpose is to write, so they may be suggested for a mistyped one.
+var writingVerbs = []string{"add", "create", "dev", "patch", "put", "renew", "set", "tune", "update"}
+
 // explainRemovals ends the help of each command below parent with its note from removals, if it has one.
 func explainRemovals(parent *cobra.Command) {
 	for _, cmd := range parent.Commands() {
 		name := strings.TrimPrefix(cmd.CommandPath(), "lockstep ")
 		for _, removal := range removals {
 			if slices.Contains(removal.commands, name) {
-				cli.Removes(cmd)
+				if !slices.Contains(writingVerbs, cmd.Name()) {
+					cli.Removes(cmd)
+				}
 				cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + strings.ReplaceAll(removal.note, "`", "'")
 			}
 		}

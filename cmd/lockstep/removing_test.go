@@ -1,7 +1,6 @@
 package main
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -49,16 +48,6 @@ func TestEveryDestructiveCommandSaysHowToUndoIt(t *testing.T) {
 		removes := !slices.Contains(harmless, cmd.Name()) || slices.Contains(despiteTheirNames, name)
 		if removes && !slices.Contains(listed, name) && !slices.Contains(onlyAdding, name) {
 			t.Errorf("removals lacks %q: say what it asks and keeps, and how to undo it", name)
-		}
-	})
-}
-
-// A name cannot show that a command is harmless, but some names show that it is not.
-func TestCommandsThatSoundGraveAreMarked(t *testing.T) {
-	sounds := regexp.MustCompile(`^(schedule-deletion|de(lete|stroy|activate|tach)|dis|re(move|voke|tire))`)
-	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
-		if cmd.Flag("profile") != nil && sounds.MatchString(cmd.Name()) && !cli.IsGrave(cmd) {
-			t.Errorf("mark %q with cli.Grave", cmd.CommandPath())
 		}
 	})
 }

@@ -133,15 +133,10 @@ func wrapRunErrors(cmd *cobra.Command, a *cli.App) {
 	}
 }
 
-// prepare does what comes before every command: it checks the flags and the cluster, and resolves names.
+// prepare does what comes before every command: it checks the flags, and resolves names.
 func prepare(cmd *cobra.Command, a *cli.App, args []string) error {
 	if err := cli.CheckEmptyFlags(cmd); err != nil {
 		return err
-	}
-	if cli.IsGrave(cmd) {
-		if err := a.CheckOneCluster(); err != nil {
-			return err
-		}
 	}
 	return a.ResolveNames(cmd, args)
 }

@@ -53,8 +53,8 @@ RSA keys also encrypt. These permissions are added only if you list them in the
 
 // NotKey returns the opposite of Key.
 func NotKey(a *cli.App) *cobra.Command {
-	return build(a, allow.Key, cli.Grave(&cobra.Command{Use: "disallow KEY", Short: "Remove access to a key",
-		Long: takesBack + "\n\n" + cli.KeyHelp, Example: "  lockstep key disallow orders --user shop"}))
+	return build(a, allow.Key, &cobra.Command{Use: "disallow KEY", Short: "Remove access to a key",
+		Long: takesBack + "\n\n" + cli.KeyHelp, Example: "  lockstep key disallow orders --user shop"})
 }
 
 // Secrets returns the command that allows the use of a secret or folder.
@@ -77,9 +77,9 @@ to access these secrets. For other permissions, list them in the --to flag:
 
 // NotSecrets returns the opposite of Secrets.
 func NotSecrets(a *cli.App) *cobra.Command {
-	return build(a, allow.Secrets, cli.Grave(&cobra.Command{Use: "disallow NAME", Long: takesBack,
+	return build(a, allow.Secrets, &cobra.Command{Use: "disallow NAME", Long: takesBack,
 		Short:   "Remove access to a secret or folder",
-		Example: "  lockstep secret disallow kv/shop/ --user shop --to write"}))
+		Example: "  lockstep secret disallow kv/shop/ --user shop --to write"})
 }
 
 func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error), cmd *cobra.Command) *cobra.Command {

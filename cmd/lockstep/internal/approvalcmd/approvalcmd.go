@@ -32,8 +32,7 @@ func Command(app *cli.App) *cobra.Command {
 signatures of at least two approvers. Each approver is identified by an SSH key.
 Changing the approvers requires as many key shares as it takes to unseal a node.
 A scheduled deletion that is waiting for approval is called a held deletion.`,
-		cli.Grave(a.enable()), cli.Grave(a.disable()), a.list(), a.show(), cli.Grave(a.approve()),
-		cli.Grave(a.reject())))
+		a.enable(), a.disable(), a.list(), a.show(), a.approve(), a.reject()))
 }
 
 const approvalsOff = "Approvals are off: a single credential can destroy keys and secrets."

@@ -65,6 +65,14 @@ func Calls(cmd *cobra.Command, operations ...string) *cobra.Command {
 	return annotate(cmd, OperationKey, strings.Join(operations, " "))
 }
 
+func annotate(cmd *cobra.Command, key, value string) *cobra.Command {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[key] = value
+	return cmd
+}
+
 // ClusterFlags adds the flags that choose a cluster and an account. They are part of ClientFlags.
 func (a *App) ClusterFlags(cmd *cobra.Command) *cobra.Command {
 	a.stored, a.tree = cmp.Or(a.stored, new(stored)), cmd
@@ -192,6 +200,10 @@ func (a *App) ConnectTo(addrs []string) (*client.Client, error) {
 // ConnectAnonymously returns a client for one node, without an access key or a session. Call it after Connect, whose
 // TLS settings it reuses: their files may have been pipes, which cannot be read again.
 func (a *App) ConnectAnonymously(addr string) (*client.Client, error) {
+	if err := a.checkOneCluster(); err != nil {
+		return nil, err
+	}
+
 	last := cmp.Or(a.stored.lastTLS.Load(), new(tlsSettings))
 	return client.New(client.Config{Addrs: []string{addr}, TLS: last.config, Certificate: last.certificate,
 		UserAgent: a.userAgent()})
@@ -231,6 +243,9 @@ func (a *App) ClientConfig() (client.Config, error) { return a.configFor(a.Addrs
 func (a *App) configFor(addrs []string) (client.Config, error) {
 	s := a.loadStored()
 	if err := cmp.Or(a.CheckOutput(), s.err); err != nil {
+		return client.Config{}, err
+	}
+	if err := a.checkOneCluster(); err != nil {
 		return client.Config{}, err
 	}
 	s.warn.Do(func() {

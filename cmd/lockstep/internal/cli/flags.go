@@ -15,7 +15,7 @@ var guardFlags = []string{"account-id", "attempt", "before", "beside", "boundary
 	"credentials", "data", "expires", "from", "grantee", "group", "idempotency-key", "issuer", "jwks-file", "key",
 	"material-id", "only", "origin", "out", "policy", "policy-arn", "policy-file", "principal", "recipient", "resource",
 	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep", "cert", "csr", "tenant",
-	"backup-to", "audit-retain-size", "caller"}
+	"backup-to", "audit-retain-size", "caller", "addr", "profile", "region"}
 
 // notGuards lists, by command, the flags that have the name of a guard but accept an empty value.
 var notGuards = map[string][]string{
@@ -28,23 +28,17 @@ var notGuards = map[string][]string{
 	"policy simulate": {"principal", "resource"},
 	"secret list":     {"key"},
 
-	"operator auto-unseal":      {"addr", "profile"},
-	"operator fsck":             {"addr", "profile"},
-	"operator level":            {"addr", "profile"},
-	"operator locked-keys":      {"addr", "profile"},
-	"operator snapshot inspect": {"addr", "profile"},
-	"operator snapshot verify":  {"addr", "profile"},
-
 	// Without these, the command does no more and exposes no secret.
 	"grant retire":   {"key"},
 	"key public-key": {"out"},
 	"operator allow": {"key"},
-	"volume close":   {"credentials", "key"},
+	"operator fsck":  {"addr", "profile", "region"},
+	"volume close":   {"addr", "credentials", "key", "profile", "region"},
 
 	// An empty value removes a stored setting or leaves it unset.
 	"oidc-provider update": {"ca-file", "jwks-file"},
-	"profile add":          {"credentials", "from", "role"},
-	"profile set":          {"credentials", "from", "role"},
+	"profile add":          {"addr", "credentials", "from", "region", "role"},
+	"profile set":          {"addr", "credentials", "from", "region", "role"},
 	"server":               {"backup-to", "audit-retain-size"},
 	"trust-anchor update":  {"ca-file"},
 }
@@ -54,13 +48,11 @@ var notGuards = map[string][]string{
 var warnIfEmpty = map[string][]string{"doctor": {"config", "data-dir"}, "secret put": {"random"},
 	"sign": {"in"}, "verify": {"in"}}
 
-// CheckEmptyFlags refuses an empty value that would turn a guard off, because it is what an unset variable gives. For a
-// grave command, the flags that choose the cluster are guards too.
+// CheckEmptyFlags refuses an empty value that would turn a guard off, because it is what an unset variable gives.
 func CheckEmptyFlags(cmd *cobra.Command) (err error) {
 	path := strings.TrimPrefix(cmd.CommandPath(), "lockstep ")
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		guards := slices.Contains(guardFlags, f.Name) ||
-			IsGrave(cmd) && (f.Name == "profile" || f.Name == "addr" || f.Name == "region" && isRegional(path))
+		guards := slices.Contains(guardFlags, f.Name)
 		empty := slices.Contains(valuesOf(f), "") || f.Value.String() == "[]"
 		if guards && empty && !slices.Contains(notGuards[path], f.Name) {
 			err = UsageErrorf("--%s is empty: specify a value, or check for an unset shell variable",
@@ -70,14 +62,6 @@ func CheckEmptyFlags(cmd *cobra.Command) (err error) {
 		}
 	})
 	return err
-}
-
-// isRegional reports whether the region may decide what a command acts on. Identities and nodes have no region.
-func isRegional(path string) bool {
-	global := []string{"access-key", "account", "approval", "auth-mount", "group", "oidc-provider", "operator",
-		"policy", "role", "trust-anchor", "user"}
-	noun, _, _ := strings.Cut(path, " ")
-	return !slices.Contains(global, noun) || path == "operator reset-key-policy" || path == "operator snapshot merge"
 }
 
 // AcceptDays lets a command's durations and numbers of days be written as 90d.

@@ -56,6 +56,11 @@ var hints = []struct{ guesses, hint string }{
 	{"cluster-info|cluster", "use 'lockstep status'"},
 }
 
+const removesKey = "removes"
+
+// Removes marks a command that must never be suggested for a mistyped one.
+func Removes(cmd *cobra.Command) { annotate(cmd, removesKey, "yes") }
+
 // MeetGuesses gives the commands below parent their synonyms.
 func MeetGuesses(parent *cobra.Command) {
 	if !parent.HasParent() {
@@ -103,7 +108,7 @@ func errNoCommand(group *cobra.Command, words []string) error {
 	for _, found := range candidates(group, words) {
 		var quoted []string
 		for _, cmd := range found {
-			if cmd != nil && (cmd.Annotations[removesKey] == "" || !IsGrave(cmd)) {
+			if cmd != nil && cmd.Annotations[removesKey] == "" {
 				quoted = append(quoted, strconv.Quote(cmd.CommandPath()))
 			}
 		}

@@ -87,9 +87,9 @@ func (a *App) errOtherCluster() error {
 	return fmt.Errorf("%s overrides profile %s with an address that is not in the profile", by, s.name)
 }
 
-// CheckOneCluster returns an error if a profile was named, but LOCKSTEP_ADDR leads elsewhere. That variable is easily
-// left over from other work, so a warning is not enough for a command that takes key shares or destroys something.
-func (a *App) CheckOneCluster() error {
+// checkOneCluster returns an error if a profile was named, but LOCKSTEP_ADDR leads elsewhere. That variable is easily
+// left over from other work. Every connection begins with this check, so commands that stay offline are not affected.
+func (a *App) checkOneCluster() error {
 	if err := a.errOtherCluster(); err != nil && a.addr == "" {
 		return fmt.Errorf("%w, so nothing was done: unset the variable, or specify the cluster with --addr", err)
 	}
@@ -112,6 +112,9 @@ func (a *App) mismatch() string {
 // Profile returns the name and the settings of the profile that applies. Both are empty if none does. It fails if a
 // profile was named but does not apply.
 func (a *App) Profile() (name string, p *profile.Profile, err error) {
+	if err := a.checkOneCluster(); err != nil {
+		return "", nil, err
+	}
 	if err := cmp.Or(a.loadStored().err, a.errOtherCluster()); err != nil {
 		return "", nil, err
 	}

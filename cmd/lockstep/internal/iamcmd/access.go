@@ -58,14 +58,14 @@ func (a commands) subjectResolver(cmd *cobra.Command, op *kms.Operation, r *kms.
 func (a commands) accessSuspend() *cobra.Command {
 	r := &kms.AccessRequest{}
 	var yes bool
-	cmd := cli.Grave(&cobra.Command{Use: "suspend NAME", Short: "Block an identity and revoke its sessions",
+	cmd := &cobra.Command{Use: "suspend NAME", Short: "Block an identity and revoke its sessions",
 		Long: `Blocks an identity on every API, and revokes every session and token derived
 from it, including its sessions in assumed roles. Credentials that the identity
 created for others keep working, and the command lists them.
 
 ` + accessNameHelp,
 		Example: `  lockstep access suspend shop --wait all
-  lockstep access suspend web-7 --issuer office --exact --yes`})
+  lockstep access suspend web-7 --issuer office --exact --yes`}
 	accessFlags(cmd, r)
 	resolve := a.subjectResolver(cmd, kms.OpSuspendAccess, r)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")

@@ -18,8 +18,8 @@ applications to it, and then deactivate and delete the first. Use --root instead
 of a user name to manage the access keys of the account's root user.`,
 		a.accessKeyCreate(), a.accessKeyList(),
 		a.accessKeyStatus("activate", "Reactivate an access key", kms.AccessKeyActive),
-		cli.Grave(a.accessKeyStatus("deactivate", "Deactivate an access key without deleting it",
-			kms.AccessKeyInactive)),
+		a.accessKeyStatus("deactivate", "Deactivate an access key without deleting it",
+			kms.AccessKeyInactive),
 		a.accessKeyDelete(), a.accessKeyLastUsed())
 }
 
@@ -89,8 +89,8 @@ func (a commands) accessKeyStatus(use, short string, status kms.AccessKeyStatus)
 
 func (a commands) accessKeyDelete() *cobra.Command {
 	r := &kms.DeleteAccessKeyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete USER ACCESS-KEY-ID", Short: "Delete an access key",
-		Example: "  lockstep access-key delete ann AKIAIOSFODNN7EXAMPLE --wait all"})
+	cmd := &cobra.Command{Use: "delete USER ACCESS-KEY-ID", Short: "Delete an access key",
+		Example: "  lockstep access-key delete ann AKIAIOSFODNN7EXAMPLE --wait all"}
 	userOrRootArgs(cmd, "ACCESS-KEY-ID")
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAccessKey, (*client.Client).DeleteAccessKey), r,
 		userOrRootInto(cmd, &r.Name, &r.AccessKeyID),

@@ -75,12 +75,12 @@ func (a commands) authMountList() *cobra.Command {
 
 func (a commands) authMountDelete() *cobra.Command {
 	r := &kms.AuthMountRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete PATH", Short: "Delete the definition of an auth mount",
+	cmd := &cobra.Command{Use: "delete PATH", Short: "Delete the definition of an auth mount",
 		Long: `Deletes an auth mount. Vault clients can still log in at auth/PATH/login, but
 Lockstep then looks for the requested role in the operator account (the account
 that administers the cluster). Existing sessions remain valid. To stop logins,
 change the roles' trust policies or delete the issuer.`,
-		Example: "  lockstep auth-mount delete k8s-test"})
+		Example: "  lockstep auth-mount delete k8s-test"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAuthMount, (*client.Client).DeleteAuthMount), r,
 		func(args []string) error {
 			r.Path = authMountPath(args[0])

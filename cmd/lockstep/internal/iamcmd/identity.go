@@ -128,9 +128,9 @@ func listCommand[Answer any](a commands, k *identityKind, m cli.Operation[kms.Li
 
 func (a commands) deleteCommand(k *identityKind, condition string) *cobra.Command {
 	r := &kms.IdentityRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete NAME", Short: "Delete a " + k.noun,
+	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a " + k.noun,
 		Long:    "Deletes a " + k.noun + ". " + condition,
-		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.exampleName)})
+		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.delete, r, cli.ArgsInto(&r.Name), func(w io.Writer, _ *kms.Empty) {
 		fmt.Fprintln(w, r.Name+" is deleted.")
 		if k.noun == "user" {
@@ -185,8 +185,8 @@ func (a commands) boundaryPut(k *identityKind) *cobra.Command {
 
 func (a commands) boundaryDelete(k *identityKind) *cobra.Command {
 	r := &kms.IdentityRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete NAME", Short: "Remove the permissions boundary from a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s boundary delete %s", k.noun, k.exampleName)})
+	cmd := &cobra.Command{Use: "delete NAME", Short: "Remove the permissions boundary from a " + k.noun,
+		Example: fmt.Sprintf("  lockstep %s boundary delete %s", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.deleteBoundary, r, cli.ArgsInto(&r.Name),
 		cli.PrintSentence(func() string { return r.Name + " has no permissions boundary." }))
 }

@@ -64,8 +64,8 @@ func (a commands) inlineList(k *identityKind) *cobra.Command {
 
 func (a commands) inlineDelete(k *identityKind) *cobra.Command {
 	r := &kms.DeleteInlinePolicyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete NAME POLICY-NAME", Short: "Delete an inline policy of a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s policy delete %s use-app --wait all", k.noun, k.exampleName)})
+	cmd := &cobra.Command{Use: "delete NAME POLICY-NAME", Short: "Delete an inline policy of a " + k.noun,
+		Example: fmt.Sprintf("  lockstep %s policy delete %s use-app --wait all", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.deleteInline, r, cli.ArgsInto(&r.Name, &r.PolicyName),
 		cli.PrintSentence(func() string { return "The policy " + r.PolicyName + " of " + r.Name + " is deleted." }))
 }
@@ -82,9 +82,9 @@ func (a commands) attach(k *identityKind) *cobra.Command {
 
 func (a commands) detach(k *identityKind) *cobra.Command {
 	r := &kms.AttachPolicyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "detach NAME POLICY", Short: "Detach a managed policy from a " + k.noun,
+	cmd := &cobra.Command{Use: "detach NAME POLICY", Short: "Detach a managed policy from a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s policy detach %s use-app --wait all",
-			k.noun, k.exampleName)})
+			k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.detach, r, cli.ArgsInto(&r.Name, &r.PolicyARN), cli.PrintSentence(func() string {
 		return r.Name + " does not have " + r.PolicyARN + "."
 	}))

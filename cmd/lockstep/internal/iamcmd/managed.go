@@ -83,10 +83,10 @@ func (a commands) policyList() *cobra.Command {
 
 func (a commands) policyDelete() *cobra.Command {
 	r := &kms.PolicyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete POLICY", Short: "Delete a managed policy",
+	cmd := &cobra.Command{Use: "delete POLICY", Short: "Delete a managed policy",
 		Long: "Deletes a managed policy with all of its versions. The command fails if the policy is attached to " +
 			"an identity or used as a permissions boundary.",
-		Example: "  lockstep policy delete " + examplePolicyARN})
+		Example: "  lockstep policy delete " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicy, (*client.Client).DeletePolicy), r,
 		cli.ArgsInto(&r.PolicyARN),
 		cli.PrintSentence(func() string { return r.PolicyARN + " is deleted." }))
@@ -197,8 +197,8 @@ func (a commands) versionSetDefault() *cobra.Command {
 
 func (a commands) versionDelete() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete POLICY VERSION", Short: "Delete a version other than the default",
-		Example: "  lockstep policy version delete " + examplePolicyARN + " v1"})
+	cmd := &cobra.Command{Use: "delete POLICY VERSION", Short: "Delete a version other than the default",
+		Example: "  lockstep policy version delete " + examplePolicyARN + " v1"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicyVersion,
 		(*client.Client).DeletePolicyVersion), r, cli.ArgsInto(&r.PolicyARN, &r.VersionID),
 		cli.PrintSentence(func() string { return r.VersionID + " of " + r.PolicyARN + " is deleted." }))

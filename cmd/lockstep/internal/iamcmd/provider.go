@@ -28,10 +28,10 @@ specify the issuer. PROVIDER is the provider's ARN, or its URL without
 		a.clientIDCommand("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ",
 			cli.NewEmptyOperation(kms.OpAddClientIDToOIDCProvider,
 				(*client.Client).AddClientIDToOpenIDConnectProvider)),
-		cli.Grave(a.clientIDCommand("remove-client-id", "Stop accepting an audience in an issuer's tokens",
+		a.clientIDCommand("remove-client-id", "Stop accepting an audience in an issuer's tokens",
 			" is not accepted by ",
 			cli.NewEmptyOperation(kms.OpRemoveClientIDFromOIDCProvider,
-				(*client.Client).RemoveClientIDFromOpenIDConnectProvider))),
+				(*client.Client).RemoveClientIDFromOpenIDConnectProvider)),
 		a.oidcThumbprints(), a.oidcTag(), a.oidcUntag())
 }
 
@@ -196,8 +196,8 @@ func (a commands) readFlagFile(cmd *cobra.Command, flag, file string) (*string, 
 
 func (a commands) oidcDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer",
-		Example: "  lockstep oidc-provider delete token.actions.example --wait all"})
+	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer",
+		Example: "  lockstep oidc-provider delete token.actions.example --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteOIDCProvider,
 		(*client.Client).DeleteOpenIDConnectProvider), r, cli.ArgsInto(&r.Provider),
 		cli.PrintSentence(func() string { return r.Provider + " is deleted." }))
@@ -409,11 +409,11 @@ func (a commands) anchorList() *cobra.Command {
 
 func (a commands) anchorDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting a certificate authority",
+	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting a certificate authority",
 		Long: `Stops accepting the anchor's certificates. Credentials already issued by
 AssumeRole stay valid until they expire. To revoke them sooner, run
 'lockstep role revoke-sessions' for each role in the anchor's mappings.`,
-		Example: "  lockstep trust-anchor delete office --wait all"})
+		Example: "  lockstep trust-anchor delete office --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor),
 		r, cli.ArgsInto(&r.Provider),
 		cli.PrintSentence(func() string { return r.Provider + " is deleted." }))

@@ -155,10 +155,10 @@ them.`,
 func (a commands) revokeSessions() *cobra.Command {
 	r := &kms.RevokeSessionsRequest{}
 	var before string
-	cmd := cli.Grave(&cobra.Command{Use: "revoke-sessions NAME", Short: "Revoke the sessions of a role",
+	cmd := &cobra.Command{Use: "revoke-sessions NAME", Short: "Revoke the sessions of a role",
 		Long: "Revokes all existing sessions of a role, or those issued before a given time. The role can still be assumed.",
 		Example: "  lockstep role revoke-sessions shop --wait all\n  lockstep role revoke-sessions shop --before " +
-			"2027-01-31T12:00:00Z"})
+			"2027-01-31T12:00:00Z"}
 	cmd.Flags().StringVar(&before, "before", "", "only sessions issued before this time, such as 2027-01-31T12:00:00Z")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeSessions, (*client.Client).RevokeSessions), r,
 		func(args []string) error {

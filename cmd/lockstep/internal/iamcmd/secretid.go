@@ -170,10 +170,10 @@ func (a commands) secretIDList() *cobra.Command {
 
 func (a commands) secretIDDelete() *cobra.Command {
 	r := &kms.DeleteSecretIDRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete NAME ACCESSOR", Short: "Delete a secret ID",
+	cmd := &cobra.Command{Use: "delete NAME ACCESSOR", Short: "Delete a secret ID",
 		Long: "Deletes a secret ID. Tokens that were obtained with the secret ID remain valid; to revoke them, " +
 			"run 'lockstep role revoke-sessions'.",
-		Example: "  lockstep role secret-id delete jenkins 5f0c2d1e-7a41-93be-0c55-d2a7e4b19f60"})
+		Example: "  lockstep role secret-id delete jenkins 5f0c2d1e-7a41-93be-0c55-d2a7e4b19f60"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretID, (*client.Client).DeleteSecretID), r,
 		cli.ArgsInto(&r.Name, &r.Accessor), cli.PrintSentence(func() string { return r.Accessor + " is deleted." }))
 }

@@ -56,8 +56,8 @@ func (a commands) group() *cobra.Command {
 		a.deleteCommand(k, "Remove its users and policies first."),
 		a.membershipCommand("add-user", "Add a user to a group", " is in ", cli.NewEmptyOperation(kms.OpAddUserToGroup,
 			(*client.Client).AddUserToGroup)),
-		cli.Grave(a.membershipCommand("remove-user", "Remove a user from a group", " is not in ",
-			cli.NewEmptyOperation(kms.OpRemoveUserFromGroup, (*client.Client).RemoveUserFromGroup))),
+		a.membershipCommand("remove-user", "Remove a user from a group", " is not in ",
+			cli.NewEmptyOperation(kms.OpRemoveUserFromGroup, (*client.Client).RemoveUserFromGroup)),
 		a.policies(k))
 }
 

@@ -48,9 +48,9 @@ func (a commands) aliasArgs(cmd *cobra.Command, alias, target *string) func([]st
 
 func (a commands) aliasDelete() *cobra.Command {
 	r := &kms.DeleteAliasRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete alias/NAME", Short: "Delete an alias without deleting its key",
+	cmd := &cobra.Command{Use: "delete alias/NAME", Short: "Delete an alias without deleting its key",
 		Long:    "Deletes an alias.",
-		Example: "  lockstep alias delete alias/app"})
+		Example: "  lockstep alias delete alias/app"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAlias, (*client.Client).DeleteAlias), r,
 		cli.ArgsInto(&r.AliasName),
 		cli.PrintSentence(func() string { return r.AliasName + " is deleted." }))

@@ -108,7 +108,7 @@ func (a commands) grantListRetirable() *cobra.Command {
 
 func (a commands) grantRetire() *cobra.Command {
 	r := &kms.RetireGrantRequest{}
-	cmd := cli.Grave(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "retire", Short: "Retire a grant as its grantee or retiring principal", Args: cobra.NoArgs,
 		Long: "Retires a grant, identified by its token or by the key ARN and grant ID. The grant's retiring " +
 			"principal can run this command. The grantee can also run it if the grant allows RetireGrant.",
@@ -121,7 +121,7 @@ func (a commands) grantRetire() *cobra.Command {
 			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).RetireGrant), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintln(w, "The grant is retired.") })
 		},
-	})
+	}
 	f := cmd.Flags()
 	f.StringVar(&r.GrantToken, "token", "", "the grant's token")
 	f.StringVar(&r.KeyID, "key", "", "ARN of the key; requires --id")
@@ -132,10 +132,10 @@ func (a commands) grantRetire() *cobra.Command {
 
 func (a commands) grantRevoke() *cobra.Command {
 	r := &kms.RevokeGrantRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "revoke KEY GRANT-ID", Short: "Revoke a grant",
+	cmd := &cobra.Command{Use: "revoke KEY GRANT-ID", Short: "Revoke a grant",
 		Long: "Revokes a grant. Requires kms:RevokeGrant. Grantees and retiring principals use 'lockstep grant " +
 			"retire'.\n\n" + cli.KeyHelp,
-		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"})
+		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"}
 	cli.DryRunVar(cmd, &r.DryRun)
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpRevokeGrant, (*client.Client).RevokeGrant), r,
 		cli.ArgsInto(&r.KeyID, &r.GrantID),

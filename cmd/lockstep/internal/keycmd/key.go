@@ -36,8 +36,8 @@ func (a commands) key() *cobra.Command {
 		a.singleKeyCommand("describe", "Describe a key", cli.NewOperation(kms.OpDescribeKey, callDescribeKey)),
 		a.lastUsage(), a.updateDescription(),
 		a.singleKeyCommand("enable", "Enable a key", cli.NewOperation(kms.OpEnableKey, (*client.Client).EnableKey)),
-		cli.Grave(a.singleKeyCommand("disable", "Disable a key, blocking cryptographic operations",
-			cli.NewOperation(kms.OpDisableKey, (*client.Client).DisableKey))),
+		a.singleKeyCommand("disable", "Disable a key, blocking cryptographic operations",
+			cli.NewOperation(kms.OpDisableKey, (*client.Client).DisableKey)),
 		a.scheduleDeletion(),
 		a.cancelDeletion(),
 		allowcmd.Key(a.App), allowcmd.NotKey(a.App), a.policy(), a.tags(),
@@ -245,7 +245,7 @@ func (a commands) updateDescription() *cobra.Command {
 
 func (a commands) scheduleDeletion() *cobra.Command {
 	var window int
-	cmd := cli.Grave(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "schedule-deletion KEY", Short: "Schedule a key's deletion after a waiting period", Args: cli.Exactly("KEY"),
 		Long: `Schedules a key's deletion in 7 to 30 days. After that, its ciphertexts can
 never be decrypted. Until then the key is unusable, and you can cancel the
@@ -261,7 +261,7 @@ that recently used the key.
 			}
 			return cli.Run(cmd.Context(), a.App, (*client.Client).ScheduleKeyDeletion, r, describeKey)
 		},
-	})
+	}
 	cmd.Flags().IntVar(&window, "days", 30, "days to wait, 7 to 30")
 	return cli.Calls(a.WriteFlags(cmd), "ScheduleKeyDeletion")
 }

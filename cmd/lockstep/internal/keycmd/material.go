@@ -254,7 +254,7 @@ func (a commands) importWrapped() *cobra.Command {
 
 func (a commands) deleteMaterial() *cobra.Command {
 	r := &kms.DeleteImportedKeyMaterialRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete-material KEY",
+	cmd := &cobra.Command{Use: "delete-material KEY",
 		Short: "Delete imported material, making the key unusable",
 		Long: `Deletes imported material immediately, which makes the key unusable.
 On a terminal, and if you have permission to list secrets, the output
@@ -262,7 +262,7 @@ shows the secrets that are encrypted under the key. To see those secrets
 beforehand, run 'lockstep secret list --key KEY'.
 
 ` + cli.KeyHelp,
-		Example: "  lockstep key delete-material alias/ours --wait all"})
+		Example: "  lockstep key delete-material alias/ours --wait all"}
 	cmd.Flags().StringVar(&r.KeyMaterialID, "material-id", "", "ID of the material (default: the current one)")
 	remove := func(c *client.Client, ctx context.Context, r *kms.DeleteImportedKeyMaterialRequest,
 		o ...client.Option) (*kms.KeyMaterialAnswer, error) {

@@ -160,10 +160,10 @@ func (a commands) tagsAdd() *cobra.Command {
 
 func (a commands) tagsRemove() *cobra.Command {
 	r := &kms.UntagResourceRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "remove KEY NAME...", Short: "Remove tags from a key",
+	cmd := &cobra.Command{Use: "remove KEY NAME...", Short: "Remove tags from a key",
 		Args:    cli.AtLeast("KEY", "NAME"),
 		Long:    "Removes tags from a key; missing tags are ignored.\n\n" + cli.KeyHelp,
-		Example: "  lockstep key tags remove alias/app stage"})
+		Example: "  lockstep key tags remove alias/app stage"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUntagResource, (*client.Client).UntagResource), r,
 		func(args []string) error {
 			r.KeyID, r.TagKeys = args[0], args[1:]

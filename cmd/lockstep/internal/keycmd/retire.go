@@ -23,7 +23,7 @@ const readLate = "Volumes, Kubernetes and its etcd backups, encrypted files, XKS
 func (a commands) rotationRetire() *cobra.Command {
 	var before int
 	var yes bool
-	cmd := cli.Grave(&cobra.Command{Use: "retire KEY", Short: "Stop a key's earlier versions from decrypting",
+	cmd := &cobra.Command{Use: "retire KEY", Short: "Stop a key's earlier versions from decrypting",
 		Args: cli.Exactly("KEY"),
 		Long: `Finishes a rotation: in every API, versions below the current one, or below
 --before, no longer decrypt. Re-encrypt your data first. The command shows who
@@ -36,7 +36,7 @@ It applies to one region of a multi-Region key. Managed keys cannot be retired.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep key rotation retire alias/app --before 3 --wait all\n" +
-			"  lockstep key rotation retire alias/app --before 1   # accepts all versions"})
+			"  lockstep key rotation retire alias/app --before 1   # accepts all versions"}
 	cmd.Flags().IntVar(&before, "before", 0, "retire the versions below `N` (default: the current version)")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 

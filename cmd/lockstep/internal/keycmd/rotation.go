@@ -123,8 +123,8 @@ func (a commands) enableKeepingPeriod(c *client.Client, ctx context.Context, r *
 
 func (a commands) rotationDisable() *cobra.Command {
 	r := &kms.KeyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "disable KEY", Short: "Turn automatic rotation off",
-		Example: "  lockstep key rotation disable alias/app"})
+	cmd := &cobra.Command{Use: "disable KEY", Short: "Turn automatic rotation off",
+		Example: "  lockstep key rotation disable alias/app"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableKeyRotation, (*client.Client).DisableKeyRotation), r,
 		cli.ArgsInto(&r.KeyID), describeRotation)
 }

@@ -27,13 +27,13 @@ address. AWS CloudHSM and VPC endpoint services are not supported.`
 func (a commands) store() *cobra.Command {
 	return cli.Group("custom-key-store", "Manage external key stores backed by an HSM", storeHelp,
 		a.storeCreate(), a.storeUpdate(), a.storeList(),
-		cli.Grave(a.singleStoreCommand("delete", "Delete a disconnected key store that has no keys", "deleted",
-			(*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore")),
+		a.singleStoreCommand("delete", "Delete a disconnected key store that has no keys", "deleted",
+			(*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore"),
 		a.singleStoreCommand("connect", "Check a key store's proxy, and make its keys available", "connected",
 			connectStore, "ConnectCustomKeyStore"),
-		cli.Grave(a.singleStoreCommand("disconnect", "Make a key store's keys unavailable until you reconnect it",
+		a.singleStoreCommand("disconnect", "Make a key store's keys unavailable until you reconnect it",
 			"disconnected",
-			(*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore")))
+			(*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore"))
 }
 
 // connectStore reads the state back, because the operation succeeds even if the connection fails.

@@ -54,13 +54,13 @@ remain valid and the nodes warn about their expiry.` + filesHelp,
 
 func (a commands) revoke() *cobra.Command {
 	r := &kms.RevokeKMIPClientRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "revoke NAME", Short: "Revoke a client's certificates",
+	cmd := &cobra.Command{Use: "revoke NAME", Short: "Revoke a client's certificates",
 		Long: `Revokes a client's certificates. The revocation also applies to connections that
 are already open. To leave one certificate valid, specify it with --keep. On a
 terminal, the command warns you if there is no record that the client has used
 that certificate. In a script, it prints a caution without checking.`,
 		Example: "  lockstep kmip client revoke orders-db --keep 3f9a1c07be52\n" +
-			"  lockstep kmip client revoke orders-db"})
+			"  lockstep kmip client revoke orders-db"}
 	cmd.Flags().StringVar(&r.Keep, "keep", "", "certificate to keep, as printed by 'kmip client renew' and 'kmip "+
 		"client list'")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeKMIPClient, a.revokeAndCheck), r,

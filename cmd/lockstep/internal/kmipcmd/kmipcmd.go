@@ -139,12 +139,12 @@ func (a commands) generateAndCheck(c *client.Client, ctx context.Context, r *kms
 
 func (a commands) revokeObject() *cobra.Command {
 	r := &kms.DeactivateObjectRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "revoke ID", Short: "Mark an object as deactivated or compromised",
+	cmd := &cobra.Command{Use: "revoke ID", Short: "Mark an object as deactivated or compromised",
 		Long: `Revokes a KMIP object, so that it can no longer be used for encryption. MongoDB
 and other products that check the object's state shut down when they detect the
 revocation. Clients can still fetch the object and decrypt with it. To block a
 client completely, use 'lockstep kmip client revoke'.`,
-		Example: "  lockstep kmip revoke " + exampleID})
+		Example: "  lockstep kmip revoke " + exampleID}
 	cmd.Flags().BoolVar(&r.Compromised, "compromised", false, "record that the value may have been disclosed")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeactivateObject, (*client.Client).DeactivateObject), r,
 		cli.ArgsInto(&r.ObjectID), printObject)
@@ -169,11 +169,11 @@ time.`,
 
 func (a commands) rename() *cobra.Command {
 	r := &kms.RenameObjectRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "rename ID NAME", Short: "Rename an object",
+	cmd := &cobra.Command{Use: "rename ID NAME", Short: "Rename an object",
 		Long: `Renames an object, for example so that you can restore a destroyed object that
 had the same name. A product that looks for its key by the old name no longer
 finds this object.`,
-		Example: "  lockstep kmip rename " + exampleID + " orders-old"})
+		Example: "  lockstep kmip rename " + exampleID + " orders-old"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRenameObject, (*client.Client).RenameObject), r,
 		cli.ArgsInto(&r.ObjectID, &r.Name), printObject)
 }

@@ -211,7 +211,7 @@ func TestAStoredIdentityStaysWithItsCluster(t *testing.T) {
 		p.presents("whoami --addr "+prod.URL+"/", prod, stored)
 		p.presents("whoami --addr "+other.URL, other, "")
 		p.presents("whoami --profile prod --addr "+other.URL+","+prod.URL, other, "")
-		p.sees("LOCKSTEP_ADDR="+other.URL+" whoami --profile prod", "LOCKSTEP_ADDR overrides profile prod")
+		p.sees("LOCKSTEP_ADDR="+other.URL+" whoami --profile prod", "FAILED: LOCKSTEP_ADDR overrides profile prod")
 		p.sees("login admin", "You are logged in")
 	}
 	p.sees("login elsewhere --addr "+other.URL, "You are logged in")

@@ -22,7 +22,8 @@ func (a commands) profile() *cobra.Command {
 use the profile specified by --profile or LOCKSTEP_PROFILE, or else the default
 profile. A profile name that contains a slash is read as a path. For example,
 prod/operator selects a profile folder that 'lockstep setup' wrote. Flags
-override environment variables, which override the profile.
+override environment variables, which override the profile. If you specify a
+profile that does not list LOCKSTEP_ADDR, commands refuse to connect.
 
 A profile's certificate, credentials, tokens and logins are sent only to the
 profile's own addresses. Profiles are stored in $XDG_CONFIG_HOME/lockstep, by

@@ -17,8 +17,8 @@ type commands struct{ *cli.App }
 // Command returns the 'lockstep migrate' command.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
-	cmd := cli.Grave(cli.Group("migrate", "Migrate keys from another service",
+	cmd := cli.Group("migrate", "Migrate keys from another service",
 		`Migrates keys from another service into this cluster, and reports what could not
-be migrated. The keys at the source keep working.`, a.aws(), a.vault(), kmipcmd.Migrate(app)))
+be migrated. The keys at the source keep working.`, a.aws(), a.vault(), kmipcmd.Migrate(app))
 	return a.ClientFlags(cmd)
 }

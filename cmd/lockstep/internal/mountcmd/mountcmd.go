@@ -161,13 +161,13 @@ func (a commands) list() *cobra.Command {
 
 func (a commands) disable() *cobra.Command {
 	r := &kms.MountRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "disable PATH", Short: "Disable a mount that holds no keys or secrets",
+	cmd := &cobra.Command{Use: "disable PATH", Short: "Disable a mount that holds no keys or secrets",
 		Long: `Removes a mount and its settings. The command fails while the mount holds a key
 or a secret. However, you can disable a KV version 1 mount that holds only deleted
 secrets, and still restore those secrets later with 'secret undelete'.
 A mount that works without
 being enabled, such as transit, stays available and loses only its settings.`,
-		Example: "  lockstep mount disable team/transit"})
+		Example: "  lockstep mount disable team/transit"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteMount, (*client.Client).DeleteMount), r,
 		pathInto(&r.Path), cli.PrintSentence(func() string { return r.Path + " is disabled." }))
 }

@@ -19,7 +19,7 @@ const notTracked = `Not tracked: manual backups, disk images, removed nodes, the
 blocks, secret versions, and imported material that was deleted without its key.`
 
 func (a commands) operatorDestruction() *cobra.Command {
-	status := cli.Harmless(&cobra.Command{
+	status := &cobra.Command{
 		Use: "status [KEY]", Short: "Show which nodes may still have encrypted material of deleted keys",
 		Args: cli.AtMost("KEY"),
 		Long: `A deleted key is gone from every node's memory, but its encrypted material remains in the Raft log and
@@ -59,7 +59,7 @@ For a key that was deleted earlier, specify KEY, and the command finds the delet
 				}
 			})
 		},
-	})
+	}
 	return cli.Group("destruction", "Track remaining copies of deleted keys",
 		"Shows where encrypted copies of deleted keys may remain.", cli.Calls(status, kms.OpDestructionStatus.Name))
 }

@@ -22,7 +22,7 @@ import (
 )
 
 func (a commands) operatorMembers() *cobra.Command {
-	cmd := cli.Harmless(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "members", Short: "List the nodes of the cluster", Args: cobra.NoArgs,
 		Long: `Lists the nodes of the cluster. If the node that you connect to is sealed, the command requires an
 operator's client certificate (--client-cert, --client-key) instead of an access key.`,
@@ -61,7 +61,7 @@ operator's client certificate (--client-cert, --client-key) instead of an access
 				}
 			})
 		},
-	})
+	}
 	return cli.Calls(cmd, "ReadMembers")
 }
 

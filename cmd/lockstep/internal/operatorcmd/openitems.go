@@ -44,7 +44,7 @@ allowed.`), "DismissOpenItems", "ListOpenItems", "ListSites"))
 }
 
 func (a commands) openItemList() *cobra.Command {
-	return cli.Calls(cli.Harmless(&cobra.Command{
+	return cli.Calls(&cobra.Command{
 		Use: "list", Short: "List changes that a rejoin did not apply, in all accounts", Args: cobra.NoArgs,
 		Example: "  lockstep operator open-item list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -62,7 +62,7 @@ func (a commands) openItemList() *cobra.Command {
 					}
 				})
 		},
-	}), "ListOpenItems")
+	}, "ListOpenItems")
 }
 
 func (a commands) openItemClose(verb, short string, method closeMethod, help string) *cobra.Command {

@@ -23,7 +23,7 @@ type commands struct{ *cli.App }
 // Command returns 'lockstep operator'.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
-	return a.ClientFlags(cli.Grave(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
+	return a.ClientFlags(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
 		`Commands for cluster operators. The init and seal commands act on the first node in --addr. The unseal
 command acts on the first sealed node in --addr. With --cluster, unseal and seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
@@ -31,7 +31,7 @@ command acts on the first sealed node in --addr. With --cluster, unseal and seal
 		a.operatorSite(), a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
 		statuscmd.ReportCommand(a.App), backupcmd.Snapshot(app), a.operatorRootKey(),
 		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
-		a.operatorFailover(), a.operatorRejoin(), a.operatorOpenItem(), backupcmd.Fsck(app), backupcmd.Recover(app))))
+		a.operatorFailover(), a.operatorRejoin(), a.operatorOpenItem(), backupcmd.Fsck(app), backupcmd.Recover(app)))
 }
 
 func printSealStatus(w io.Writer, s client.SealStatus) {
@@ -119,7 +119,7 @@ You must then unseal the node with key shares. Auto-unseal does not apply, even 
 }
 
 func (a commands) operatorStatus() *cobra.Command {
-	cmd := cli.Harmless(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "status", Short: "Show each node's health and unseal progress", Args: cobra.NoArgs,
 		Long: "Shows the health and seal status of the node at each address. No credentials are needed. The exit " +
 			"status is 1 if no node responds.",
@@ -140,7 +140,7 @@ func (a commands) operatorStatus() *cobra.Command {
 			}
 			return errors.New("no node is responding")
 		},
-	})
+	}
 	return cli.Calls(cmd, "Health", "SealStatus")
 }
 

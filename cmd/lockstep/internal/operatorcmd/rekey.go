@@ -122,7 +122,7 @@ func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 
 func (a commands) rekeyStatus() *cobra.Command {
 	var share int
-	cmd := cli.Harmless(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "status", Short: "Show the current and pending key shares, and which are confirmed", Args: cobra.NoArgs,
 		Long: `Shows the current and pending sets of key shares, and lists the proven shares by number. A share is
 proven when its holder has confirmed receipt. If the new shares were encrypted with
@@ -151,7 +151,7 @@ the nodes whose files may still hold the old keyring.`,
 			_, err = io.WriteString(a.Out, s.Pending.EncryptedShares[share-1])
 			return err
 		},
-	})
+	}
 	cmd.Flags().IntVar(&share, "share", 0, "print the encrypted share with this number")
 	return cli.Calls(cmd, "RekeyStatus")
 }

@@ -297,9 +297,9 @@ func versionArgs(r *kms.SecretVersionsRequest) func([]string) error {
 
 func (a commands) delete() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete NAME [VERSION...]",
+	cmd := &cobra.Command{Use: "delete NAME [VERSION...]",
 		Short: "Soft-delete versions of a secret, by default the newest", Args: cli.AtLeast("NAME"),
-		Example: "  lockstep secret delete kv/shop/db 1 2"})
+		Example: "  lockstep secret delete kv/shop/db 1 2"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretVersions,
 		(*client.Client).DeleteSecretVersions), r, versionArgs(r),
 		cli.PrintSentence(func() string {
@@ -344,10 +344,10 @@ func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error
 
 func (a commands) destroy() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "destroy NAME VERSION...", Short: "Permanently destroy versions of a secret",
+	cmd := &cobra.Command{Use: "destroy NAME VERSION...", Short: "Permanently destroy versions of a secret",
 		Args:    cli.AtLeast("NAME", "VERSION"),
 		Long:    "Destroys versions of a secret.\n\n" + destroyWarning,
-		Example: "  lockstep secret destroy kv/shop/db 1 2"})
+		Example: "  lockstep secret destroy kv/shop/db 1 2"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecretVersions,
 		(*client.Client).DestroySecretVersions), r, a.withConfirmation(cmd, versionArgs(r)),
 		cli.PrintSentence(func() string { return "Destroyed." }))
@@ -355,9 +355,9 @@ func (a commands) destroy() *cobra.Command {
 
 func (a commands) destroyAll() *cobra.Command {
 	r := &kms.SecretRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "destroy-all NAME", Short: "Permanently destroy a secret and all its versions",
+	cmd := &cobra.Command{Use: "destroy-all NAME", Short: "Permanently destroy a secret and all its versions",
 		Long:    "Destroys a secret with all its versions.\n\n" + destroyWarning,
-		Example: "  lockstep secret destroy-all kv/shop/db"})
+		Example: "  lockstep secret destroy-all kv/shop/db"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecret, (*client.Client).DestroySecret), r,
 		a.withConfirmation(cmd, cli.ArgsInto(&r.Name)),
 		cli.PrintSentence(func() string { return r.Name + " is destroyed." }))

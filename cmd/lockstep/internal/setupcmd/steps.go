@@ -75,10 +75,8 @@ times, each time with a different share. Then check the cluster:
 	} else if n%2 == 0 {
 		fmt.Fprintf(&b, "\n%s tolerate only as many failures as %d would.\n", text.Count(n, noun), n-1)
 	}
-	for _, name := range []string{"LOCKSTEP_ADDR", "LOCKSTEP_CACERT"} {
-		if app.Env(name) != "" {
-			fmt.Fprintf(&b, "\n%s would override the profile. Run first: unset %[1]s\n", name)
-		}
+	if app.Env("LOCKSTEP_CACERT") != "" {
+		b.WriteString("\nLOCKSTEP_CACERT would override the profile. Run first: unset LOCKSTEP_CACERT\n")
 	}
 	_, err := app.Out.Write(text.EscapeInvisible([]byte(b.String())))
 	return err

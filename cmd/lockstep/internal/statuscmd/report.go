@@ -16,12 +16,12 @@ import (
 
 // ReportCommand returns the 'operator report' command, in which one node collects the status of all nodes.
 func ReportCommand(a *cli.App) *cobra.Command {
-	cmd := cli.Harmless(&cobra.Command{Use: "report",
+	cmd := &cobra.Command{Use: "report",
 		Short: "Show the status of all nodes and the last hour of activity",
 		Long: `Collects the status of all nodes through one unsealed node, and runs the same checks as
 'lockstep status'. The command requires credentials in the operator account. You need the address of only one node,
 and you do not need the metrics_token. With -o json, the output includes per-minute data for the last hour.`,
-		Example: "  lockstep operator report\n  lockstep operator report -o json"})
+		Example: "  lockstep operator report\n  lockstep operator report -o json"}
 	return cli.Command(a, cmd, cli.NewOperation(kms.OpGetClusterStatus,
 		cli.NoRequest((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.ArgsInto(), printClusterStatus)
 }

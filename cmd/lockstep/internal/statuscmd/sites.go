@@ -22,7 +22,7 @@ const siteHealthTimeout = 3 * time.Second
 
 // SitesCommand returns the 'operator site status' command.
 func SitesCommand(a *cli.App) *cobra.Command {
-	cmd := cli.Harmless(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "status", Short: "Show the sites and their replication lag", Args: cobra.NoArgs,
 		Long: `Shows the nodes, number of voters, replication lag and revocation bound of each site. The revocation
 bound is how long a site keeps serving requests while it is disconnected. The output also shows which site is required
@@ -51,7 +51,7 @@ The command also works at a disconnected site, until the site's revocation bound
 			r.JudgeVoters(nil)
 			return a.Print(r.Sites, func(w io.Writer) { printSiteStatus(w, r) })
 		},
-	})
+	}
 	return cli.Calls(cmd, "Health", "SealStatus", "ListSites")
 }
 

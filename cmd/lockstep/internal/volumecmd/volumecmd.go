@@ -45,12 +45,12 @@ var validName = text.Pattern(`^[A-Za-z0-9][\w-]{0,37}$`)
 // Command returns 'lockstep volume'.
 func Command(app *cli.App) *cobra.Command {
 	a := &commands{App: app}
-	cmd := cli.Grave(cli.Group("volume", "Encrypt disks with LUKS2 under a Lockstep key",
+	cmd := cli.Group("volume", "Encrypt disks with LUKS2 under a Lockstep key",
 		`A volume is a LUKS2 device or image file whose passphrase is a data key. The
 data key is stored in the volume's header, encrypted under a Lockstep key, so
 the volume opens only if the Lockstep key is enabled and you have permission to
 use it. These commands require Linux and cryptsetup.`,
-		a.format(), a.bind(), a.open(), a.close(), a.rotate()))
+		a.format(), a.bind(), a.open(), a.close(), a.rotate())
 	cmd.PersistentFlags().StringVar(&a.key, "key", "", "ID, ARN or alias of the key that protects the volume")
 	cli.CredentialsVar(cmd, &a.credentials)
 	return a.ClientFlags(cmd)
@@ -125,11 +125,11 @@ content of --key-file.`,
 }
 
 func (a *commands) open() *cobra.Command {
-	cmd := cli.Harmless(&cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
+	cmd := &cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
 		Long: `Asks the cluster to decrypt the volume's data key, and then opens the volume with
 the data key. The volume's header identifies the Lockstep key to use. If you specify --key, the
 command fails unless the volume is protected by that key.`,
-		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"})
+		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"}
 	var o openOptions
 	cmd.Flags().StringVar(&a.name, "name", "", "open as /dev/mapper/NAME (default: the name given to 'volume format')")
 	cmd.Flags().BoolVar(&o.readOnly, "read-only", false, "refuse writes to the volume")
@@ -160,11 +160,11 @@ func (a *commands) retry(ctx context.Context, timeout time.Duration, f func() (*
 }
 
 func (a *commands) close() *cobra.Command {
-	return a.onVolume(cli.Harmless(&cobra.Command{Use: "close DEVICE", Short: "Close an open volume",
+	return a.onVolume(&cobra.Command{Use: "close DEVICE", Short: "Close an open volume",
 		Long: `Removes the decrypted device and its key from the kernel. Unmount the file
 system first. DEVICE is the device that you passed to 'volume open'. The command
 does not need the cluster or the Lockstep key.`,
-		Example: "  lockstep volume close /dev/sdb"}),
+		Example: "  lockstep volume close /dev/sdb"},
 		func(_ context.Context, v *volume) (*report, error) { return v.close() })
 }
 
