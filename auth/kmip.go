@@ -39,7 +39,7 @@ func authenticateKMIP(dir Directory, r *Request, now time.Time) (*Principal, err
 	case !p.KMIP.Accepts(sum):
 		name, why = p.Name, "was revoked"
 	case !enabled:
-		name, why = p.Name, "is suspended, or its account is disabled or suspended"
+		name, why = p.Name, "is suspended, or its account is suspended"
 	case now.After(cert.NotAfter):
 		f.Kind = FailureExpired
 		name, why = p.Name, "has expired: run 'lockstep kmip client renew "+p.Name+" --out DIR'"

@@ -51,8 +51,8 @@ func TestDoctorShowsApprovals(t *testing.T) {
 	check(t, err)
 	h.done("key create --alias old", "", "")
 	h.done("key schedule-deletion alias/old", "", "held until approved")
-	h.done("account create --id 111122223333", "", "")
-	h.refused("account disable 111122223333", "", "needs approval")
+	h.done("secret put kv/db a=b", "", "")
+	h.refused("secret destroy-all kv/db --yes", "", "needs approval")
 	await("doctor", "! waiting for approval: 1 request, 1 held deletion")
 	await("operator report", "! waiting for approval: 1 request, 1 held deletion")
 }

@@ -132,7 +132,7 @@ type (
 		AccountID string    `json:"account_id"`
 		Name      string    `json:"name"`
 		Operator  bool      `json:"operator"`
-		Disabled  bool      `json:"disabled"`
+		Disabled  bool      `json:"disabled"` // the same as `suspended`
 		CreatedAt time.Time `json:"created_at"`
 		Suspended bool      `json:"suspended,omitzero"` // whether an operator has suspended the account
 	}

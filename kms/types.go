@@ -254,14 +254,14 @@ type Account struct {
 	ID       string `cbor:"1,keyasint"` // 12 digits
 	Name     string `cbor:"2,keyasint,omitempty"`
 	Operator bool   `cbor:"3,keyasint,omitempty"` // may be granted lockstep:* actions
-	Disabled bool   `cbor:"4,keyasint,omitempty"`
+	Disabled bool   `cbor:"4,keyasint,omitempty"` // a suspension, in the form that releases before 5 can read
 	Created  int64  `cbor:"5,keyasint"`
 	Alias    string `cbor:"6,keyasint,omitempty"` // display name for the account's users and tools; need not be unique
 
-	Suspended bool `cbor:"7,keyasint,omitempty"` // like Disabled, but an operator can undo it
+	Suspended bool `cbor:"7,keyasint,omitempty"`
 }
 
-// Stopped reports whether the account is disabled or suspended. Its identities and keys then cannot be used.
+// Stopped reports whether the account is suspended, in either form. Its identities and keys then cannot be used.
 func (a *Account) Stopped() bool { return a.Disabled || a.Suspended }
 
 // GrantOperation is an operation that a grant allows.

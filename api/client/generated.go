@@ -454,7 +454,7 @@ func (c *Client) ListAccounts(ctx context.Context, r *kms.ListRequest, opts ...O
 	return do[kms.ListAccountsAnswer](ctx, c, c.routes["ListAccounts"][0], r, opts)
 }
 
-// DisableAccount disables an account and its access keys.
+// DisableAccount suspends an account, exactly as SuspendAccount does.
 func (c *Client) DisableAccount(ctx context.Context, r *kms.AccountRequest, opts ...Option) (*kms.AccountAnswer, error) {
 	return do[kms.AccountAnswer](ctx, c, c.routes["DisableAccount"][0], r, opts)
 }

@@ -202,7 +202,7 @@ func clusterRoutes() []Route {
 		opRoute(kms.OpListAccounts, "GET", "/v1/accounts", "Lists the accounts of the cluster.",
 			"Returns one page of accounts."),
 		opRoute(kms.OpDisableAccount, "POST", "/v1/accounts/{account}/disable",
-			"Disables an account and all of its access keys.", "Disables an account and its access keys."),
+			"Suspends an account, exactly as SuspendAccount does."),
 		opRoute(kms.OpSuspendAccount, "POST", "/v1/accounts/{account}/suspend",
 			"Stops all access by an account until it is resumed."),
 		opRoute(kms.OpResumeAccount, "POST", "/v1/accounts/{account}/resume", "Ends the suspension of an account."),

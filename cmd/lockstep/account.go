@@ -2,7 +2,6 @@ package main
 
 import (
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -71,15 +70,10 @@ func (a commands) accountList() *cobra.Command {
 			return &all.Accounts, &all.NextMarker
 		},
 		func(w io.Writer, accounts []kms.AccountEntry) {
-			headings := []any{"ACCOUNT", "NAME", "OPERATOR", "DISABLED", "CREATED"}
-			if slices.ContainsFunc(accounts, func(e kms.AccountEntry) bool { return e.Suspended }) {
-				headings = append(headings, "SUSPENDED")
-			}
-			cli.Row(w, headings...)
+			cli.Row(w, "ACCOUNT", "NAME", "OPERATOR", "SUSPENDED", "CREATED")
 			cli.Spare(w, "CREATED")
 			for _, e := range accounts {
-				cells := []any{e.AccountID, e.Name, e.Operator, e.Disabled, e.CreatedAt, e.Suspended}
-				cli.Row(w, cells[:len(headings)]...)
+				cli.Row(w, e.AccountID, e.Name, e.Operator, e.Disabled || e.Suspended, e.CreatedAt)
 			}
 		})
 }
@@ -101,7 +95,7 @@ and end its sessions before you resume the account.`,
 func (a commands) accountResume() *cobra.Command {
 	r := &kms.AccountRequest{}
 	cmd := &cobra.Command{Use: "resume ACCOUNT", Short: "End the suspension of an account",
-		Long:    "Makes a suspended account's keys, credentials and unexpired sessions work again.",
+		Long:    "Makes a suspended or disabled account's keys, credentials and unexpired sessions work again.",
 		Example: "  lockstep account resume 111122223333"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpResumeAccount, (*client.Client).ResumeAccount), r,
 		cli.ArgsInto(&r.AccountID), printSuspension)
@@ -113,9 +107,7 @@ func printSuspension(w io.Writer, a *kms.AccountAnswer) {
 
 func (a commands) accountDisable() *cobra.Command {
 	r := &kms.AccountRequest{}
-	cmd := &cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account permanently",
-		Long: "Permanently blocks an account's credentials, sessions and keys. To block them reversibly, use " +
-			"'lockstep account suspend'.",
+	cmd := &cobra.Command{Use: "disable ACCOUNT", Short: "Suspend an account, as 'account suspend' does",
 		Example: "  lockstep account disable 111122223333 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableAccount, (*client.Client).DisableAccount), r,
 		cli.ArgsInto(&r.AccountID), func(w io.Writer, answer *kms.AccountAnswer) {

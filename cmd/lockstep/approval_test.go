@@ -126,8 +126,7 @@ func TestApprovalLetsCommandsBeRepeated(t *testing.T) {
 	_, exact, _ := strings.Cut(message, "--expires ")
 	a.does(load + exact)
 	for _, line := range []string{"secret destroy kv/db 1 --yes", "secret update kv/db --max-versions 5",
-		"mount tune kv --max-versions 4", "secret destroy-all kv/db --yes", "key delete-material own",
-		"account disable 111122223333"} {
+		"mount tune kv --max-versions 4", "secret destroy-all kv/db --yes", "key delete-material own"} {
 		id, _ := a.request(line)
 		a.approve(id)
 		a.does(line)

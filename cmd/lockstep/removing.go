@@ -194,10 +194,8 @@ var removals = []struct {
 		"The previous certificate is saved with the suffix `.old`. To restore it, copy `FILE.old` over `FILE`."},
 	{[]string{"dev"},
 		"Without `--data`, all keys in the development cluster are lost permanently when the command exits."},
-	{[]string{"account suspend"},
+	{[]string{"account suspend", "account disable"},
 		"Suspending an account does not delete its data. To end the suspension, run `lockstep account resume`."},
-	{[]string{"account disable"},
-		"A disabled account cannot be enabled again, although its keys are not deleted."},
 	{[]string{"access-key delete"},
 		"A deleted access key cannot be restored. You can create a new access key, but it will have a different " +
 			"secret."},

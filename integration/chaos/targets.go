@@ -237,19 +237,15 @@ func (u *users) accountTarget(t *target) error {
 	if err != nil {
 		return err
 	}
-	suspend := func(ctx context.Context, c *client.Client, o ...client.Option) error {
-		return errOf(c.SuspendAccount(ctx, q, o...))
-	}
-	disable := func(ctx context.Context, c *client.Client, o ...client.Option) error {
-		return errOf(c.DisableAccount(ctx, q, o...))
-	}
 	t.undo = func(ctx context.Context, c *client.Client, o ...client.Option) error {
 		return errOf(c.ResumeAccount(ctx, q, o...))
 	}
 	t.round = func(a *attack) {
-		if a.rng.IntN(2) == 0 {
-			a.destroy("disable-account", t.name, t.expendable, disable)
-		} else if a.send(a.node, suspend) == nil {
+		method := pick(a.rng, (*client.Client).DisableAccount, (*client.Client).SuspendAccount)
+		suspend := func(ctx context.Context, c *client.Client, o ...client.Option) error {
+			return errOf(method(c, ctx, q, o...))
+		}
+		if a.send(a.node, suspend) == nil {
 			u.count("attack suspend-account")
 			if _, err := t.items[0].read(a.ctx, a.node); err == nil {
 				u.recordMisreport("%s has suspended %s, but still decrypts for it", a.node.name, t.name)

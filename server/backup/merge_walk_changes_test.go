@@ -369,7 +369,6 @@ func walkCluster(f *walkFixture) {
 		s.watch(access, "key of "+root.AccessKeyID, root, kms.OpEncrypt,
 			&kms.EncryptRequest{KeyID: s.node.CreateKey(root), Plaintext: []byte("x")})
 	}).as("with a key")
-	f.add(reported, kms.OpDisableAccount, &kms.AccountRequest{AccountID: st.BobID})
 	f.add(reported, kms.OpCreateAccountAlias, &kms.AccountAliasRequest{AccountAlias: "latter"}).on("alias")
 	f.add(reported, kms.OpDeleteAccountAlias, &kms.DeleteAccountAliasRequest{AccountAlias: "former"}).on("alias")
 	f.add(offered, kms.OpPutAuthMount, &kms.PutAuthMountRequest{Path: "ci/new"}).as("new")
@@ -394,15 +393,13 @@ func walkCluster(f *walkFixture) {
 }
 
 func walkSuspendedAccount(f *walkFixture) {
-	if f.State().Level() < 5 {
-		return
-	}
 	alice, bob := &kms.AccountRequest{AccountID: st.AliceID}, &kms.AccountRequest{AccountID: st.BobID}
 	f.watchLogin(f.node.CreateAccount(st.AliceID))
 	f.watchLogin(f.node.CreateAccount(st.BobID))
 	f.do(kms.OpSuspendAccount, bob)
 	f.addDescription()
 	f.add(applied, kms.OpSuspendAccount, alice)
+	f.add(applied, kms.OpDisableAccount, alice)
 	f.add(offered, kms.OpResumeAccount, bob).undoneBy(kms.OpSuspendAccount, bob)
 }
 

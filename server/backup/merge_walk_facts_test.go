@@ -276,7 +276,6 @@ func observeIdentities(w *world, all facts) {
 func observeCluster(w *world, all facts) {
 	for _, a := range ask[kms.ListAccountsAnswer](w, kms.OpListAccounts, &kms.ListRequest{}).Accounts {
 		all.describe(a.AccountID, a)
-		all.set(retained, a.AccountID, "account", !a.Disabled && a.AccountID == st.BobID)
 	}
 	all.set(attribute, "account", "alias",
 		strings.Join(ask[kms.ListAccountAliasesAnswer](w, kms.OpListAccountAliases, &kms.Empty{}).AccountAliases, ""))

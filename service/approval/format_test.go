@@ -42,7 +42,6 @@ func TestEffectsAreAFormat(t *testing.T) {
 	w.refused(w.alice, kms.OpUpdateMount, &kms.UpdateMountRequest{Path: "v1", MaxVersions: new(0)})
 	w.refused(w.alice, kms.OpImportKeyMaterial, importing.Request(t, plain, w.expiring(st.Day)))
 	w.refused(w.alice, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
-	w.refused(w.root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: st.BobID})
 	w.ScheduleDeletion(t, key, 7)
 	client.Must(t, kms.OpDestroyObject, &kms.ObjectRequest{ObjectID: object})
 	var got []string

@@ -181,7 +181,7 @@ var tokenOperations = []*kms.Operation{kms.OpRenewToken, kms.OpRevokeToken, kms.
 
 // The AWS APIs, KMIP and the console call these operations. Package vault walks its routes as well.
 func TestNoOperationDestroysWithoutApproval(t *testing.T) {
-	destructive := []*kms.Operation{kms.OpScheduleKeyDeletion, kms.OpDeleteImportedKeyMaterial, kms.OpDisableAccount,
+	destructive := []*kms.Operation{kms.OpScheduleKeyDeletion, kms.OpDeleteImportedKeyMaterial,
 		kms.OpUpdateSecret, kms.OpDestroySecretVersions, kms.OpDestroySecret, kms.OpUpdateMount, kms.OpDestroyObject}
 	for _, op := range kms.AllOperations() {
 		attack := otherRequests[op]

@@ -185,9 +185,7 @@ func (c *comparison) write(w fsm.Write) (err error) {
 	case *kms.SecretValue:
 		kept = after != nil && bytes.Equal(was.Ciphertext, as[kms.SecretValue](after).Ciphertext)
 	case *kms.Account:
-		if !was.Disabled && (after == nil || as[kms.Account](after).Disabled) {
-			c.Endangers = append(c.Endangers, "Disable the account permanently: "+was.ID)
-		}
+		kept = after != nil
 	}
 	if !kept {
 		c.lost = append(c.lost, ref)

@@ -43,18 +43,14 @@ func existsAgainOr[T any](now *T, how string) string {
 
 func describeAccountRevival(was, now *kms.Account) string {
 	switch {
-	case was.Disabled:
+	case now == nil:
+		return existsAgain
+	case now.Stopped() == was.Stopped():
 		return ""
-	case now != nil && now.Disabled && was.Suspended:
-		return "is suspended instead of disabled, so it can be resumed"
-	case now != nil && !now.Disabled && now.Suspended == was.Suspended:
-		return ""
-	case now != nil && !now.Disabled && now.Suspended:
+	case now.Stopped():
 		return "is no longer suspended"
-	case now != nil && !now.Disabled:
-		return "is suspended again"
 	}
-	return existsAgainOr(now, "is enabled again")
+	return "is suspended again"
 }
 
 func describeIdentityLoss(is, was *kms.Identity) string {

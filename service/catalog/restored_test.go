@@ -50,9 +50,10 @@ func TestWhatARestoreSaysOfOneRecord(t *testing.T) {
 		"an enabled account":        {&kms.Account{}, &kms.Account{}, "", ""},
 		"a suspended account":       {&kms.Account{Suspended: true}, &kms.Account{}, "", "is no longer suspended"},
 		"a resumed account":         {&kms.Account{}, &kms.Account{Suspended: true}, "", "is suspended again"},
-		"a disabled account":        {&kms.Account{Disabled: true}, &kms.Account{}, "", "is enabled again"},
+		"a disabled account":        {&kms.Account{Disabled: true}, &kms.Account{}, "", "is no longer suspended"},
 		"a lost account":            {nil, &kms.Account{}, "", "exists again"},
-		"disabled in the backup":    {nil, &kms.Account{Disabled: true}, "", ""},
+		"disabled in the backup":    {&kms.Account{}, &kms.Account{Disabled: true}, "", "is suspended again"},
+		"suspended in either form":  {&kms.Account{Disabled: true}, &kms.Account{Suspended: true}, "", ""},
 	} {
 		says := func(got, want string) {
 			if !strings.HasPrefix(got, want) || want == "" && got != "" {

@@ -27,10 +27,7 @@ func describeAccountReversion(is, was *kms.Account) string {
 	if is == nil || was == nil {
 		return ""
 	}
-	return revertedParts(map[string]bool{
-		"alias":            is.Alias != was.Alias,
-		"state (disabled)": was.Disabled && !is.Disabled,
-	})
+	return revertedParts(map[string]bool{"alias": is.Alias != was.Alias})
 }
 
 func describeCredentialReversion(is, was *kms.Credential) string {

@@ -90,7 +90,7 @@ func (r *Request) FindKey(ref kms.KeyRef, action string) (*catalog.Key, error) {
 	return nil, kms.Errorf(kms.CodeNotFound, "Key '%s' does not exist", arn)
 }
 
-// RequireEnabledAccount returns catalog.ErrNotFound if the account is disabled or suspended. Nobody can use the keys of
+// RequireEnabledAccount returns catalog.ErrNotFound if the account is suspended. Nobody can use the keys of
 // such an account.
 func (r *Request) RequireEnabledAccount(account string) error {
 	a, err := r.View.Account(account)

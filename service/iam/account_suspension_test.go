@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/iam"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -36,21 +37,63 @@ func TestAccountSuspensionIsReversible(t *testing.T) {
 	}
 	account := &kms.AccountRequest{AccountID: st.AliceID}
 	want("", "")
-	w.Must(t, w.Root, kms.OpSuspendAccount, account)
-	want(kms.CodeUnauthenticated, kms.CodeAccessDenied)
-	w.Must(t, w.Root, kms.OpResumeAccount, account)
-	want("", "")
+	for _, stop := range []func(){
+		func() { w.Must(t, w.Root, kms.OpSuspendAccount, account) },
+		func() { disableAsRelease9(t, w) },
+		func() { w.Must(t, w.Root, kms.OpDisableAccount, account) },
+	} {
+		stop()
+		want(kms.CodeUnauthenticated, kms.CodeAccessDenied)
+		w.Must(t, w.Root, kms.OpResumeAccount, account)
+		want("", "")
+	}
 }
 
-func TestDisabledAccountStaysDisabled(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.Options{})
+// disableAsRelease9 stores what releases 1 to 9 stored for a disabled account.
+func disableAsRelease9(t *testing.T, w *st.World) {
+	w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Account(st.AliceID) },
+		func(body any) { body.(*kms.Account).Disabled = true })
+}
+
+// Release 4 does not know Suspended, and release 9 cannot undo Disabled.
+func TestAccountsAreSuspendedAndResumedAtEveryLevel(t *testing.T) {
 	account := &kms.AccountRequest{AccountID: st.AliceID}
-	w.Must(t, w.Root, kms.OpSuspendAccount, account)
-	w.Must(t, w.Root, kms.OpDisableAccount, account)
-	_, err := w.Do(w.Root, kms.OpResumeAccount, account)
-	st.Want(t, "resume", err, kms.CodeInvalidState)
-	_, _, err = w.NewRootAccessKey(t.Context(), st.AliceID, []string{string(w.KeyShare())}, func() error { return nil })
-	st.Want(t, "new root key", err, kms.CodeInvalidState)
+	for _, level := range []uint32{4, fsm.NewestLevel} {
+		l := newLeaver(t, level)
+		for _, op := range []*kms.Operation{kms.OpDisableAccount, kms.OpSuspendAccount} {
+			entry := l.Must(t, l.Root, op, account).(*kms.AccountAnswer).Account
+			if !entry.Disabled || !entry.Suspended {
+				t.Errorf("%s at level %d: got %+v, want both flags", op.Name, level, entry)
+			}
+			stored, err := l.Catalog.View().Account(st.AliceID)
+			if err != nil || stored.Disabled != (level == 4) || stored.Suspended == stored.Disabled {
+				t.Errorf("%s at level %d stored %+v, %v", op.Name, level, stored, err)
+			}
+
+			l.Must(t, l.Root, kms.OpResumeAccount, account)
+			l.Must(t, l.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
+		}
+	}
+}
+
+func TestDisabledAccountCanBeSecuredBeforeItIsResumed(t *testing.T) {
+	l := newLeaver(t, fsm.NewestLevel)
+	stolen := l.Alice
+	key := l.CreateKey(stolen)
+	l.Must(t, stolen, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: st.DefaultPolicy(st.BobID),
+		PolicyName: "default", BypassPolicyLockoutSafetyCheck: true})
+	disableAsRelease9(t, l.World)
+
+	locked := l.Must(t, l.Root, kms.OpListLockedKeys, &kms.ListLockedKeysRequest{}).(*kms.ListLockedKeysAnswer)
+	if len(locked.Keys) != 1 {
+		t.Errorf("got the locked keys %+v, want one", locked.Keys)
+	}
+	l.replaceRootKey()
+	l.Must(t, l.Root, kms.OpResumeAccount, &kms.AccountRequest{AccountID: st.AliceID})
+
+	l.Must(t, l.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
+	_, err := l.Do(stolen, kms.OpGetCallerIdentity, &kms.Empty{})
+	st.Want(t, "the former root access key", err, kms.CodeUnauthenticated)
 }
 
 func TestSharesRegainAStolenTenant(t *testing.T) {

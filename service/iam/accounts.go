@@ -42,8 +42,8 @@ func accountAudit(_ *gate.Request, a *kms.AccountAnswer) []audit.Pair {
 }
 
 func accountEntry(a *kms.Account) kms.AccountEntry {
-	return kms.AccountEntry{AccountID: a.ID, Name: a.Name, Operator: a.Operator, Disabled: a.Disabled,
-		Suspended: a.Suspended, CreatedAt: kms.Time(a.Created)}
+	return kms.AccountEntry{AccountID: a.ID, Name: a.Name, Operator: a.Operator, Disabled: a.Stopped(),
+		Suspended: a.Stopped(), CreatedAt: kms.Time(a.Created)}
 }
 
 // accountRecords holds the records of a new account: the account, its root and the root's first access key.
@@ -133,6 +133,7 @@ func replayCreateAccount(r *gate.Request, rs *gate.Records) (any, error) {
 	return accountAnswer(r, a, c), nil
 }
 
+// setAccountState suspends or resumes an account. DisableAccount is another name for SuspendAccount.
 func setAccountState(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
@@ -143,22 +144,22 @@ func setAccountState(r *gate.Request, q *kms.AccountRequest) (*gate.Change, erro
 	}
 	noteAccountResource(r, old.ID)
 	if old.Operator {
-		return nil, kms.Errorf(kms.CodeInvalidState, "The operator account cannot be disabled or suspended.")
+		return nil, kms.Errorf(kms.CodeInvalidState, "The operator account cannot be suspended.")
 	}
+
 	a := old.Account
-	c := &gate.Change{Event: "account.disabled"}
-	if r.Op == kms.OpDisableAccount {
+	switch {
+	case r.Op == kms.OpResumeAccount:
+		a.Disabled = false
+		a.Suspended = false
+	case a.Stopped(): // A merge recognizes a repeated suspension by an unchanged record.
+	case r.View.Taken(level.SuspendedAccounts): // Release 9 can resume only this form.
+		a.Suspended = true
+	default:
 		a.Disabled = true
-	} else if err := r.View.RequireLevel(level.SuspendedAccounts); err != nil {
-		return nil, err
-	} else if a.Disabled {
-		return nil, kms.Errorf(kms.CodeInvalidState, "The account %s is permanently disabled, so it cannot be "+
-			"suspended or resumed.", a.ID)
-	} else {
-		c.Event = "account.updated"
-		a.Suspended = r.Op == kms.OpSuspendAccount
 	}
-	c.Answer = &kms.AccountAnswer{Account: accountEntry(&a)}
+
+	c := &gate.Change{Event: "account.updated", Answer: &kms.AccountAnswer{Account: accountEntry(&a)}}
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindAccount, ID: old.Record}, &a)
 }
 

@@ -162,7 +162,7 @@ func takeInventory(r *gate.Request, t *accessTarget) *kms.AccessAnswer {
 	}
 	if r.Principal.Operator { // CreateAccount returns an access key of the new root.
 		for _, a := range r.View.Accounts("", math.MaxInt) {
-			if root, err := r.View.Identity(a.ID, ""); !a.Operator && !a.Disabled && v.readable(err) {
+			if root, err := r.View.Identity(a.ID, ""); !a.Operator && v.readable(err) {
 				v.addCredentialsOf(root)
 			}
 		}
@@ -201,7 +201,7 @@ func (v *inventory) add(e kms.CredentialEntry, holder *catalog.Identity, created
 	case e.Status != "":
 	case e.ExpiresAt != nil && e.ExpiresAt.UnixMilli() <= v.r.LogNow():
 		e.Status = "expired"
-	case holder.Disabled, own && v.target.Suspended, err == nil && account.Suspended:
+	case holder.Disabled, own && v.target.Suspended, err == nil && account.Stopped():
 		e.Status = "suspended"
 	default:
 		e.Status = "active"

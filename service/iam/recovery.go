@@ -54,13 +54,8 @@ func replaceRootKeys(r *gate.Request, account string, shares []string, id string
 	if err := r.View.Barrier().Prove(config, shares); err != nil {
 		return nil, err
 	}
-	a, err := r.View.Account(account)
-	if err != nil {
+	if _, err := r.View.Account(account); err != nil {
 		return nil, gate.NotFound(err, "The account %s does not exist. See 'lockstep account list'.", account)
-	}
-	if a.Disabled {
-		return nil, kms.Errorf(kms.CodeInvalidState, "The account %s is permanently disabled, so a new access key "+
-			"would not work.", account)
 	}
 	root, err := r.View.Identity(account, kms.IdentityKey(kms.TypeRoot, ""))
 	if err != nil {

@@ -94,7 +94,7 @@ func allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*we
 			format, args...)
 	}
 	if i == nil {
-		return nil, refused("The role %s does not exist, or the role or its account is disabled or suspended.", w.role)
+		return nil, refused("The role %s does not exist, or the role or its account is suspended.", w.role)
 	}
 	if i.TrustPolicy() == nil {
 		return nil, refused("The trust policy of %s cannot be read.", w.role)

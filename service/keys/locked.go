@@ -71,7 +71,7 @@ func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) 
 			s.candidates = nil
 			for _, region := range regions {
 				at := kms.Scope{Account: account.ID, Region: region}
-				if account.Disabled || at.Account < from.Account || at.Account == from.Account && region < from.Region {
+				if at.Account < from.Account || (at.Account == from.Account && region < from.Region) {
 					continue
 				}
 				if at != from {

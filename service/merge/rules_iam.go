@@ -35,14 +35,7 @@ var accountRule = rule{
 		{of: "Name", noun: "name"},
 		{of: "Alias", noun: "alias", decide: apply},
 		{of: "Suspended", noun: "suspended", toggle: true, decide: on(decideAccountSuspension)},
-		{of: "Disabled", noun: "disabled", decide: on(func(d *difference, ours, _ *kms.Account) {
-			if d.irrelevant = ours.Disabled; !ours.Disabled {
-				d.text = "was disabled there"
-				d.advice = "That cannot be undone, so it was not applied. To apply it, run 'lockstep account disable " +
-					ours.ID + "'"
-				d.missing(d.text + ". " + d.advice)
-			}
-		})},
+		{of: "Disabled", noun: "suspended", toggle: true, decide: on(decideAccountSuspension)},
 	},
 }
 

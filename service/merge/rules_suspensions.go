@@ -69,13 +69,19 @@ func (d *difference) noteResumed(ours *kms.Suspension) {
 	d.text, d.advice = resumedThere, "If it should have access, run "+resumeCommand
 }
 
-func decideAccountSuspension(d *difference, ours, _ *kms.Account) {
+// decideAccountSuspension decides on either field that can hold the suspension of an account.
+func decideAccountSuspension(d *difference, ours, theirs *kms.Account) {
 	resume := "'lockstep account resume " + ours.ID + "'"
-	if ours.Suspended {
+	switch {
+	case ours.Stopped() == theirs.Stopped():
+		ignore(d)
+	case ours.Stopped():
 		d.text, d.advice = resumedThere, "If it should have access, run "+resume
 		ask(d)
-		return
+	default:
+		d.text = suspendedThere
+		if d.repeat(d.text, "is suspended here", resume) {
+			d.field.assign(ours, theirs, d.key)
+		}
 	}
-	d.text = suspendedThere
-	ours.Suspended = d.repeat(d.text, "is suspended here", resume)
 }
