@@ -107,7 +107,8 @@ func TestDoctorExplainsIncidents(t *testing.T) {
 			[]string{"is now denied", "DeleteUserPolicy user/orders (only) by user/ada"}},
 		"deactivated access key": {[]string{"access-key deactivate orders $KEY"}, decryptRow, "unverified",
 			[]string{"unverified", "UpdateAccessKey user/orders", "Inactive) by user/ada"}},
-		"retired version": {[]string{"key rotate app", "key rotation retire app --yes"}, decryptRow, "key_disabled",
+		"retired version": {[]string{"key rotate app", "key rotation retire app --before 2 --yes"}, decryptRow,
+			"key_disabled",
 			[]string{"version 1 of the key, which is retired", "versions below 2) by user/ada", "!--before"}},
 		"disabled key": {[]string{"key disable app"}, decryptRow, "key_disabled",
 			[]string{"DisableKey alias/app by user/ada", "!key enable"}},
@@ -185,7 +186,7 @@ func TestDoctorListsIntermittentFailures(t *testing.T) {
 	s := newShop(t, st.Options{})
 	s.admin.does("key rotate app")
 	fresh := s.app.piping(s.app.piping("row").does("encrypt app --context table=orders"))
-	s.admin.does("key rotation retire app --yes")
+	s.admin.does("key rotation retire app --before 2 --yes")
 	for range 12 {
 		fresh.does(decryptRow)
 		s.app.gets(1, decryptRow, "retired")

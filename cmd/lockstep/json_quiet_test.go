@@ -18,7 +18,7 @@ func TestJSONOutputHasOnlyWarningsOnStandardError(t *testing.T) {
 	for _, tt := range []struct{ line, input, warning string }{
 		{"key rotate app", "", ""},
 		{"key rotation list app", "", ""},
-		{"key rotation retire app --yes", "", ""},
+		{"key rotation retire app --before 2 --yes", "", ""},
 		{"key list --usage", "", ""},
 		{"policy create reads -", reads, ""},
 		{"policy create denies -", reads + "\n" + denies, "Another policy can still allow"},

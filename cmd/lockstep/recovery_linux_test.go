@@ -70,7 +70,8 @@ func TestRollbackAsksWithoutLosses(t *testing.T) {
 			t.Errorf("%q: want %d questions", flag, questions)
 		}
 	}
-	o.sees(restore, "restored and unsealed", "!operator unseal", "!could not")
+	o.gets(1, restore, "would undo every change")
+	o.sees(restore+" --yes", "restored and unsealed", "!operator unseal", "!could not")
 	o.does("key create --alias late")
 	o.gets(1, restore, "--yes")
 	if said := o.types("yes\nyes", 0, restore); strings.Count(said, "WOULD BE LOST") != 1 {

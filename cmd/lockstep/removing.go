@@ -42,8 +42,9 @@ var removals = []struct {
 		"The key and its metadata are not deleted. To make the key usable again, import the same key material, or " +
 			"recover the material from an earlier backup with `lockstep operator snapshot merge FILE --key KEY`."},
 	{[]string{"key rotation retire"},
-		"The command asks for confirmation unless you pass `--yes`. No key material is destroyed. To accept all " +
-			"versions again without confirmation, run `lockstep key rotation retire KEY --before 1`."},
+		"The command asks for confirmation unless you pass `--yes`, which requires `--before`. No key material is " +
+			"destroyed. To accept all versions again without confirmation, run `lockstep key rotation retire KEY " +
+			"--before 1`."},
 	{[]string{"secret delete"},
 		"To make the deleted versions readable again, run `lockstep secret undelete`."},
 	{[]string{"secret destroy", "secret destroy-all"},
@@ -133,8 +134,7 @@ var removals = []struct {
 	{[]string{"migrate aws re-encrypt"},
 		"The original AWS KMS ciphertexts are not changed or deleted, so you can switch back to them."},
 	{[]string{"operator snapshot restore"},
-		"On a terminal, the command asks before any rollback unless you pass `--yes`. Scripts need `--yes` if the " +
-			"restore would discard newer data or bring back deleted data. The " +
+		"To roll back an initialized cluster, confirm on a terminal or pass `--yes`. The " +
 			"cluster's state from before the restore is saved in a file for 30 days. To undo the entire restore, run " +
 			"this command with that file. To recover only keys and secrets, pass the file to `lockstep operator " +
 			"snapshot merge`."},

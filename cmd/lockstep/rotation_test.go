@@ -25,8 +25,9 @@ func TestRotationCommandsShowVersionsAndTheirUses(t *testing.T) {
 	}
 
 	root.gets(1, "key rotation retire app", "may still protect stored data")
+	root.gets(2, "key rotation retire app --yes", "--yes requires --before")
 	reader.piping(old).does("decrypt")
-	root.gets(0, "key rotation retire app --yes", "Versions below 2 are retired")
+	root.gets(0, "key rotation retire app --before 2 --yes", "Versions below 2 are retired")
 	reader.piping(old).gets(1, "decrypt", "--before 1")
 	root.gets(0, "key rotation retire app --before 1", "all versions")
 	reader.piping(old).does("decrypt")
@@ -49,19 +50,19 @@ func TestRotationCommandsWorkWithoutThePermissionForUses(t *testing.T) {
 
 	admin.gets(0, "key rotation list app", "unknown")
 	admin.gets(1, "key rotation retire app", "unknown")
-	admin.gets(0, "key rotation retire app --yes", "Versions below 2 are retired")
+	admin.gets(0, "key rotation retire app --before 2 --yes", "Versions below 2 are retired")
 }
 
 func TestRetireNamesTheOtherRegions(t *testing.T) {
 	root := newRootWith(t, servicetest.TwoRegions)
 	root.does("key create --alias app --multi-region", "key replicate app eu-west-1", "key rotate app")
 	root.gets(0, "key rotation list app", "covers only us-east-1")
-	root.gets(0, "key rotation retire app --yes --wait all", "--before 2 --wait all --region eu-west-1")
+	root.gets(0, "key rotation retire app --before 2 --yes --wait all", "--before 2 --wait all --region eu-west-1")
 }
 
 func TestRetireDoesNotSilentlyLowerTheMinimum(t *testing.T) {
 	root := newRoot(t)
-	root.does("key create --alias app", "key rotate app", "key rotate app", "key rotation retire app --yes")
+	root.does("key create --alias app", "key rotate app", "key rotate app", "key rotation retire app --before 3 --yes")
 	root.gets(0, "key rotation retire app --before 3", "Versions below 3 are retired")
 	root.gets(1, "key rotation retire app --before 2", "accept retired versions again")
 	root.gets(0, "key rotation retire app --before 2 --yes", "lowered from 3 to 2")

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"io"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -89,7 +91,7 @@ func TestInterruptedDownloadOfASavedStateCanBeRepeated(t *testing.T) {
 		holder := person{t, env, "one\ntwo\n"}
 
 		holder.gets(1, "operator snapshot "+verb+" "+file, "try again when the node that saved it is reachable")
-		holder.does("operator snapshot " + verb + " " + file)
+		holder.does("operator snapshot " + verb + " " + file + map[string]string{"restore": " --yes"}[verb])
 	}
 }
 
@@ -103,8 +105,12 @@ func TestSnapshotRestore(t *testing.T) {
 		}
 		return all
 	}
-	t.Run("done", func(t *testing.T) {
+	t.Run("a fresh cluster needs no --yes, even if a node is down", func(t *testing.T) {
 		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true, Keys: 3})
+		n.forming = make([]sys.Health, 9)
+		down := httptest.NewServer(nil)
+		down.Close()
+		env["LOCKSTEP_ADDR"] += "," + down.URL
 		env["LOCKSTEP_INIT_TOKEN"] = "the-token"
 		code, out, problem := lockstep(t, env, "one\ntwo\n", "operator", "snapshot", "restore", testBackup)
 		r := asks(n)
@@ -114,17 +120,18 @@ func TestSnapshotRestore(t *testing.T) {
 		}
 	})
 	t.Run("what came back since is refused, and nothing stays behind", func(t *testing.T) {
-		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Revived: back}, &ceremony.RestoreSnapshotAnswer{})
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Revived: back})
 		code, _, problem := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup)
-		if r := asks(n); code != 1 || !strings.Contains(problem, "key "+testKey+" is enabled again") || len(r) != 2 || r[0].Drill || !r[1].Drill {
+		if r := asks(n); code != 1 || !strings.Contains(problem, "key "+testKey+" is enabled again") ||
+			len(r) != 1 || !r[0].Drill {
 			t.Errorf("%d %s %+v", code, problem, r)
 		}
 	})
-	t.Run("a script without --yes agrees to nothing, so the cluster revives no token", func(t *testing.T) {
-		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true})
+	t.Run("without --yes, a node that would restore at once gets only a drill", func(t *testing.T) {
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{})
 		code, _, problem := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup)
-		if r := asks(n); code != 0 || len(r) != 1 || r[0].Agreed != "" || r[0].Revive {
-			t.Errorf("%d %s %+v", code, problem, r)
+		if r := asks(n); code != 1 || !strings.Contains(problem, "--yes") || len(r) != 1 || !r[0].Drill {
+			t.Errorf("got status %d, %q and the requests %+v, want a refusal after one drill", code, problem, r)
 		}
 	})
 	t.Run("agreed", func(t *testing.T) {

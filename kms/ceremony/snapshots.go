@@ -65,8 +65,8 @@ type (
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
 	}
 
-	// RestoreSnapshotAnswer describes the result of a restore, or the result that it would have. If the restore would
-	// remove objects or bring any back, the request must confirm it with `agreed` or `revive`.
+	// RestoreSnapshotAnswer describes the result of a restore, or the result that it would have. If the cluster is
+	// initialized, the request must confirm the restore with `agreed` or `revive`.
 	RestoreSnapshotAnswer struct {
 		Restored  bool      `json:"restored"`
 		ClusterID string    `json:"cluster_id"`

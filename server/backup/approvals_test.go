@@ -101,7 +101,9 @@ func TestRollbackFailsIfApprovalsAreEnabledMeanwhile(t *testing.T) {
 	w := newWorld(t)
 	w.beforeSwitch = func() { w.requireApprovals(2) }
 	for range 2 { // The second time, approvals are on and the caller has no identity.
-		_, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
+		q := w.stageForRestore(w.saved)
+		q.Revive = true
+		_, _, err := w.keeper.RestoreSnapshot(t.Context(), q, nil)
 		if kms.CodeOf(err) != kms.CodeConflict {
 			t.Fatal(err)
 		}

@@ -246,12 +246,6 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	}
 	from.keepTokens = !q.EndTokens && level.Taken(now, level.RestoredTokens)
 	answer, err := k.previewRestore(from)
-	if err == nil && !q.Drill && !q.Revive && q.Agreed == "" && revivesOnlyTokens(answer) {
-		from.keepTokens = false // Release 4 needed no consent for this restore.
-		from.notes = append(from.notes, "The backup has tokens that were revoked later. Making them valid again "+
-			"requires --yes. Without that flag, the restore revokes all tokens.")
-		answer, err = k.previewRestore(from)
-	}
 	switch {
 	case err != nil:
 		return nil, 0, err
@@ -331,8 +325,8 @@ func (k *Keeper) approveRollback(ctx context.Context, m *archive.Manifest, proof
 		KeepPrevious/(24*time.Hour), sha256.Sum256(proof)))
 }
 
-// differencesAccepted reports whether the restore may go ahead: either the backup and the current state have no listed
-// differences, or the caller has accepted the differences in q.
+// differencesAccepted reports whether the restore may go ahead: either the cluster is new and so has no list, or the
+// caller has accepted the differences in q.
 func differencesAccepted(q *ceremony.RestoreSnapshotRequest, answer *ceremony.RestoreSnapshotAnswer) bool {
 	return answer.List == "" || q.Revive || q.Agreed == answer.List
 }
@@ -415,9 +409,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 		})
 		list.Write(c.SetID[:])
 	}
-	if len(answer.Revived)+len(answer.Lost) > 0 {
-		answer.List = hex.EncodeToString(list.Sum(nil)[:16])
-	}
+	answer.List = hex.EncodeToString(list.Sum(nil)[:16]) // Even an empty list needs consent: it omits many changes.
 	answer.Notes = append(answer.Notes, findWarnings(then, now)...)
 	// Ended tokens need no consent: clients can log in again, and every login would change the list.
 	listed := min(len(endedTokens), maxListedDifferences-len(answer.Lost))

@@ -101,6 +101,9 @@ func stage(name byte) string { return hex.EncodeToString(bytes.Repeat([]byte{nam
 func (w *world) restore(name byte) error {
 	w.t.Helper()
 	answer, err := w.agreeing(name, "")
+	if err == nil && len(answer.Lost)+len(answer.Revived) == 0 {
+		answer, err = w.agreeing(name, answer.List)
+	}
 	if err == nil && !answer.Restored {
 		w.t.Fatalf("%+v", answer)
 	}

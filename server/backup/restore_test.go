@@ -72,7 +72,7 @@ func TestRestoreNamesRightsThroughAliasesAndTags(t *testing.T) {
 	}
 }
 
-func TestRestoreWarnsWithoutAsking(t *testing.T) {
+func TestRestoreNeedsConsentWithoutListedDifferences(t *testing.T) {
 	w := newWorld(t)
 	var keys []string
 	for range 22 {
@@ -82,14 +82,21 @@ func TestRestoreWarnsWithoutAsking(t *testing.T) {
 	for _, key := range keys {
 		w.do(kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key})
 	}
-	response, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
+	q := w.stageForRestore(w.saved)
+	response, _, err := w.keeper.RestoreSnapshot(t.Context(), q, nil)
 	w.must(err)
 	notes := strings.Join(response.Notes, "\n")
 	if strings.Count(notes, "returns to the backup's rotation schedule.") != 20 || !strings.Contains(notes, " 2 more") {
 		t.Errorf("notes: %s", notes)
 	}
-	if !response.Restored || response.List != "" {
-		t.Errorf("a warning needs confirmation: %+v", response)
+	if response.Restored || len(response.Lost)+len(response.Revived) > 0 {
+		t.Fatalf("got %+v, want no restore and no listed difference", response)
+	}
+
+	q.Agreed = response.List
+	response, _, err = w.keeper.RestoreSnapshot(t.Context(), q, nil)
+	if err != nil || !response.Restored {
+		t.Errorf("with consent: got %+v, %v, want a restore", response, err)
 	}
 }
 
@@ -117,7 +124,9 @@ func TestNothingIsMadeBehindTheSavedState(t *testing.T) {
 func TestNoRestoreWithoutASavedState(t *testing.T) {
 	w := newWorld(t)
 	w.must(os.WriteFile(w.keeper.PreviousDir, nil, 0o600)) // A file is where the directory should be.
-	_, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
+	q := w.stageForRestore(w.saved)
+	q.Revive = true
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), q, nil)
 	if err == nil || !strings.Contains(err.Error(), "could not save the current state") {
 		t.Fatal(err)
 	}
@@ -139,8 +148,9 @@ func TestAbandonedFenceIsLifted(t *testing.T) {
 		w.must(w.keeper.DropAbandoned(context.Background()))
 		w.node.CreateKey(w.Root)
 	}
-	if _, _, err := w.keeper.RestoreSnapshot(t.Context(),
-		w.stageForRestore(w.saved), nil); kms.CodeOf(err) != kms.CodeConflict {
+	q := w.stageForRestore(w.saved)
+	q.Revive = true
+	if _, _, err := w.keeper.RestoreSnapshot(t.Context(), q, nil); kms.CodeOf(err) != kms.CodeConflict {
 		t.Fatal(err)
 	}
 }

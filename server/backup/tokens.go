@@ -37,12 +37,6 @@ func compareTokens(then, now *catalog.View, keep bool, at int64, revived func(ce
 	return ended
 }
 
-func revivesOnlyTokens(a *ceremony.RestoreSnapshotAnswer) bool {
-	return len(a.Revived) > 0 &&
-		!slices.ContainsFunc(a.Revived, func(d ceremony.Revived) bool { return d.What != "token" }) &&
-		!slices.ContainsFunc(a.Lost, func(d ceremony.Difference) bool { return d.What != "tokens of role" })
-}
-
 // tokenNotes covers the tokens that compareTokens cannot list.
 func (s *stagedBackup) tokenNotes() []string {
 	if !s.keepTokens {

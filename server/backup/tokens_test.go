@@ -54,7 +54,7 @@ func TestTokensSurviveRestoresAndFailovers(t *testing.T) {
 		w.do(kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "ci", TokenUses: new(0)})
 		f := w.save()
 		later := w.logsIn("kept", "")
-		a := w.restoreWith(f, restoreOptions{}, true) // Ended tokens need no consent.
+		a := w.restoreWith(f, restoreOptions{Revive: true}, true)
 		lists(t, a.Lost, "(2): restart")
 		w.acceptsOnly(kept, counted, later)
 		w.beginFailoverEpoch()
@@ -87,9 +87,9 @@ func TestRevivedTokensNeedConsent(t *testing.T) {
 			w.do(kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "ci"})
 			want = append(want, "Role ci")
 		case "end-tokens":
-			w.restoreWith(f, restoreOptions{EndTokens: true}, true)
+			w.restoreWith(f, restoreOptions{Revive: true, EndTokens: true}, true)
 		}
-		a := w.restoreWith(f, restoreOptions{Agreed: "nothing"}, false)
+		a := w.restoreWith(f, restoreOptions{}, false)
 		lists(t, a.Revived, want...)
 		later := w.logsIn("kept", "") // A login does not invalidate the consent.
 		w.restoreWith(f, restoreOptions{Agreed: a.List}, true)
@@ -98,21 +98,12 @@ func TestRevivedTokensNeedConsent(t *testing.T) {
 	}
 }
 
-func TestRestoreWithoutConsentEndsAllTokens(t *testing.T) {
-	w, _ := newAppRoleWorld(t)
-	token := w.logsIn("kept", "")
-	f := w.save()
-	w.callsWith(token, kms.OpRevokeOwnSession, "")
-	lists(t, w.restoreWith(f, restoreOptions{}, true).Revived)
-	w.acceptsOnly(w.logsIn("kept", ""), token)
-}
-
 func TestTokensThatEndedBeforeTheBackupStayEnded(t *testing.T) {
 	for _, level := range []uint32{4, 5} {
 		w := worldAt(t, level)
 		w.addAppRole()
 		ended := w.logsIn("kept", "")
-		a := w.restoreWith(w.save(), restoreOptions{EndTokens: level == 5}, true)
+		a := w.restoreWith(w.save(), restoreOptions{Revive: true, EndTokens: level == 5}, true)
 		if lists(t, a.Lost, "(1): restart"); !strings.Contains(fmt.Sprint(a.Notes), "All login sessions") {
 			t.Error(a.Notes)
 		}
@@ -121,7 +112,7 @@ func TestTokensThatEndedBeforeTheBackupStayEnded(t *testing.T) {
 		if level == 4 {
 			w.TakeLevel()
 		}
-		lists(t, w.restoreWith(f, restoreOptions{}, true).Lost)
+		lists(t, w.restoreWith(f, restoreOptions{Revive: true}, true).Lost)
 		w.acceptsOnly(kept, ended)
 	}
 }
@@ -135,15 +126,15 @@ func TestRestoreReportsLostRenewals(t *testing.T) {
 	w.callsWith(revoked, kms.OpRevokeOwnSession, "")
 	_, err := st.DoWithProof(w.node, st.Bearer(renewed), kms.OpRenewOwnSession, &iam.Renewal{})
 	w.must(err)
-	lists(t, w.restoreWith(f, restoreOptions{Agreed: "nothing"}, false).Lost, "(1): restart")
+	lists(t, w.restoreWith(f, restoreOptions{}, false).Lost, "(1): restart")
 	w.Advance(20 * day) // Both have now expired in the backup.
-	lists(t, w.restoreWith(f, restoreOptions{}, true).Lost, "(1): restart")
+	lists(t, w.restoreWith(f, restoreOptions{Revive: true}, true).Lost, "(1): restart")
 }
 
 func TestRejoinRevokesARestoredToken(t *testing.T) {
 	w, _ := newAppRoleWorld(t)
 	kept, revoked := w.logsIn("kept", ""), w.logsIn("kept", "")
-	w.restoreWith(w.save(), restoreOptions{}, true)
+	w.restoreWith(w.save(), restoreOptions{Revive: true}, true)
 	lost := w.leaveBehind()
 	lost.callsWith(revoked, kms.OpRevokeOwnSession, "")
 	w.repeatRevocations(lost.save())

@@ -35,8 +35,7 @@ the threshold number of key shares at hidden prompts or on standard input. Use t
 backup was taken. The command verifies the entire backup, then replaces the state on all nodes at once. That seals
 the nodes. With --unseal, the command unseals them with the same shares.
 
-Every change since the backup is undone. The command lists what would be lost and what would come back. On a
-terminal, it asks before it rolls back an initialized cluster, even if both lists are empty. It also
+Every change since the backup is undone. The command lists what would be lost and what would come back. It also
 prints where it saved the previous state. To get a key back without undoing anything, use 'lockstep operator snapshot
 merge' instead.
 
@@ -101,7 +100,7 @@ setting (LOCKSTEP_INIT_TOKEN or --init-token).`,
 	f := cmd.Flags()
 	f.BoolVar(&r.Drill, "drill", false, "test the restore without changing the cluster")
 	f.BoolVar(&r.EndTokens, "end-tokens", false, "revoke the backup's Vault tokens, so that clients must log in again")
-	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, even if data would be lost")
+	f.BoolVar(&yes, "yes", false, "roll back an initialized cluster without asking")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
 	return g.AddUnsealFlag(g.AddFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot")))
 }
@@ -192,11 +191,8 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		_, err := c.RestoreSnapshot(ctx, r, wait...)
 		return errors.Join(cause, err)
 	}
-	if a.CanAsk() {
-		r.Agreed = strings.Repeat("0", 32) // The cluster then lists revived tokens instead of ending all tokens.
-	}
-	// A cluster that lists no difference restores at once, so only a drill leaves room for the question.
-	preview := a.CanAsk() && !r.Revive && !r.Drill && a.mayBeInitialized(ctx)
+	// A node of release 9 restores at once if it lists no difference, so only a drill leaves room for the question.
+	preview := !r.Revive && !r.Drill && !a.isFresh(ctx)
 	r.Drill = r.Drill || preview
 	for confirmed := false; ; confirmed = true {
 		done := a.PrintIfSlow("The cluster is verifying every record of the backup.")
@@ -228,7 +224,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		}
 		// The user confirmed exactly this list of differences. If the cluster has changed meanwhile, it returns a new
 		// list and the loop asks again.
-		r.Agreed = cmp.Or(answer.List, r.Agreed)
+		r.Agreed = answer.List
 		if preview { // The drill has discarded the upload.
 			preview, r.Drill = false, false
 			if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken, r.Drill); err != nil {
@@ -238,10 +234,11 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 	}
 }
 
-// mayBeInitialized is false only if every address says that it has no keys. Any of them may receive the restore.
-func (a commands) mayBeInitialized(ctx context.Context) bool {
-	return slices.ContainsFunc(cli.AskEach(ctx, a.App, a.Addrs(), (*client.Client).Health),
-		func(h *client.Health) bool { return h == nil || h.Initialized })
+// isFresh reports whether some address responds, and all that do have no keys. Any of them may receive the restore.
+func (a commands) isFresh(ctx context.Context) bool {
+	nodes := slices.DeleteFunc(cli.AskEach(ctx, a.App, a.Addrs(), (*client.Client).Health),
+		func(h *client.Health) bool { return h == nil })
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(h *client.Health) bool { return h.Initialized })
 }
 
 // printRollback prints what the user is asked to confirm.

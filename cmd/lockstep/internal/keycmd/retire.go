@@ -38,7 +38,7 @@ It applies to one region of a multi-Region key. Managed keys cannot be retired.
 		Example: "  lockstep key rotation retire alias/app --before 3 --wait all\n" +
 			"  lockstep key rotation retire alias/app --before 1   # accepts all versions"}
 	cmd.Flags().IntVar(&before, "before", 0, "retire the versions below `N` (default: the current version)")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation (requires --before)")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r := &kms.RetireKeyVersionsRequest{KeyID: args[0]}
@@ -47,6 +47,9 @@ It applies to one region of a multi-Region key. Managed keys cannot be retired.
 		}
 		if r.Before != nil && before < 1 {
 			return cli.UsageErrorf("--before must be at least 1")
+		}
+		if yes && r.Before == nil {
+			return cli.UsageErrorf("--yes requires --before N, the oldest version to keep")
 		}
 
 		return a.retire(cmd, r, yes)
@@ -138,7 +141,7 @@ func (a commands) askToRetire(ctx context.Context, c *client.Client, r *kms.Reti
 func (a commands) ask(facts any, show func(io.Writer), action string) error {
 	if !a.CanAsk() {
 		err := a.Print(facts, show)
-		return cmp.Or(err, errors.New("nothing was changed: pass --yes to "+action))
+		return cmp.Or(err, errors.New("nothing was changed: pass --yes with --before to "+action))
 	}
 
 	a.Show(show)
