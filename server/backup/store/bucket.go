@@ -43,6 +43,8 @@ type Bucket struct {
 	prefix   string // "" or ending with a slash
 	timeout  time.Duration
 	useCRC32 bool // uploads carry CRC32 checksums
+
+	generations generations
 }
 
 // NewBucket returns the Store for an s3:// URL. The endpoint and the credentials come from env.
@@ -73,6 +75,7 @@ func NewBucket(at string, env awsenv.Env) (*Bucket, error) {
 	if o.UsePathStyle, err = pathStyle(env); err != nil {
 		return nil, err
 	}
+	o.APIOptions = append(o.APIOptions, b.generations.install)
 	b.client = s3.New(o, func(o *s3.Options) { o.HTTPSignerV4 = signer{o.HTTPSignerV4} })
 	return b, nil
 }

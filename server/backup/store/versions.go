@@ -44,25 +44,34 @@ func (b *Bucket) versions(ctx context.Context, start string) (all []version, err
 		for _, m := range some.DeleteMarkers {
 			add(m.Key, m.VersionId, m.IsLatest, true)
 		}
-		if !aws.ToBool(some.IsTruncated) || aws.ToString(some.NextKeyMarker) == "" {
+		switch {
+		case !aws.ToBool(some.IsTruncated):
 			return all, nil
+		case aws.ToString(some.NextKeyMarker) != "":
+			in.KeyMarker, in.VersionIdMarker = some.NextKeyMarker, some.NextVersionIdMarker
+		case len(all) == 0: // A service without versions may answer with a plain listing.
+			return nil, nil
+		default:
+			return nil, b.wrapError(start, errors.New("the listing of versions is truncated, and names no next page"))
 		}
-		in.KeyMarker, in.VersionIdMarker = some.NextKeyMarker, some.NextVersionIdMarker
 	}
 }
 
-// Hidden implements Store.
+// Hidden implements Store. A file is hidden if none of its versions is current. Not every service has delete markers.
 func (b *Bucket) Hidden(ctx context.Context) (names []string, err error) {
 	all, err := b.versions(ctx, "")
-	if errors.Is(err, fs.ErrPermission) || isUnsupported(err) {
+	isRefused := errors.Is(err, fs.ErrPermission) || isUnsupported(err)
+	if isRefused && !b.generations.seen.Load() { // An object with a generation has no version id to check.
 		return nil, b.checkUnversioned(ctx)
 	}
-	hidden := map[string]bool{}
+	current := map[string]bool{}
 	for _, v := range all {
-		hidden[v.name] = hidden[v.name] || v.isDeleteMarker && v.latest
+		if v.latest && !v.isDeleteMarker {
+			current[v.name] = true
+		}
 	}
 	for _, v := range all {
-		if !v.isDeleteMarker && hidden[v.name] {
+		if !v.isDeleteMarker && !current[v.name] {
 			names = append(names, v.name)
 		}
 	}
@@ -100,10 +109,11 @@ func (b *Bucket) Purge(ctx context.Context, name string) error {
 	if !slices.ContainsFunc(all, func(v version) bool { return v.isDeleteMarker && v.latest }) {
 		in := &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name)}
 		deleted, err := call(ctx, b, name, b.client.DeleteObject, in)
-		if err != nil {
+		isHidden := errors.Is(err, fs.ErrNotExist) && len(all) > 0 // Google's answer if no version is current
+		if err != nil && !isHidden {
 			return err
 		}
-		if all, err = own(); err != nil && aws.ToBool(deleted.DeleteMarker) {
+		if all, err = own(); err != nil && (b.generations.seen.Load() || isHidden || aws.ToBool(deleted.DeleteMarker)) {
 			return fmt.Errorf("%w: %s", ErrVersionRemains, err.Error())
 		}
 	}

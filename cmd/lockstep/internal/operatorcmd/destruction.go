@@ -16,7 +16,8 @@ import (
 )
 
 const notTracked = `Not tracked: manual backups, disk images, removed nodes, the file system's free
-blocks, secret versions, and imported material that was deleted without its key.`
+blocks, backups that a bucket keeps by soft delete, secret versions, and
+imported material that was deleted without its key.`
 
 func (a commands) operatorDestruction() *cobra.Command {
 	status := &cobra.Command{
