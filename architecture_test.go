@@ -165,7 +165,8 @@ var privileges = []privilege{
 			"service/keys/schedule", "service/keys/usage.go", "service/merge/merge.go", "service/objects/fetches.go",
 			"service/merge/review.go", "service/approval/requests.go:Sweep", "service/gate/approval.go:UseApproval",
 			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go",
-			"service/merge/rejoin.go:remindFor", "service/operator/discard.go:completeDiscard"},
+			"service/merge/rejoin.go:remindFor", "service/operator/discard.go:completeDiscard",
+			"service/approval/cancel.go:cancelRejectedFirst"},
 	},
 	{
 		"read the catalog without a request",

@@ -179,7 +179,7 @@ func TestApprovalOfHeldDeletions(t *testing.T) {
 	a.gets(2, "approval disable", "alias/keep")
 	a.does(cancel, "key enable keep")
 	a.rewrite.Store(strings.NewReplacer(`"held":true`, `"held":7`))
-	a.gets(0, "approval disable --yes", "could not be listed")
+	a.gets(0, "approval disable --yes", "be listed")
 	a.gets(0, "approval list", "Approvals are off")
 }
 

@@ -104,7 +104,7 @@ var removals = []struct {
 			"command again and specify those approvers. To turn approvals off, run `lockstep approval disable`."},
 	{[]string{"approval disable"},
 		"Unless you pass `--yes`, the command lists the deletions that are waiting for approval and asks for " +
-			"confirmation, because those deletions will proceed without approval. To recover a deleted key from an " +
+			"confirmation, because those that were not rejected will proceed. To recover a deleted key from an " +
 			"earlier backup, run `lockstep operator snapshot merge FILE --key KEY`."},
 	{[]string{"approval approve"},
 		"The command asks for confirmation unless you pass `--yes`. To stop an approved request that has not been " +

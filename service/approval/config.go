@@ -113,7 +113,7 @@ func EnableTerms(r *gate.Request, q *ceremony.EnableApprovalsRequest) (p *kms.Ap
 func DisableTerms() ceremony.Terms {
 	return ceremony.Terms{Kind: ceremony.KindDisableApprovals, List: []ceremony.Term{
 		{Name: "approvals", Value: "are turned off"},
-		{Name: "held deletions", Value: "proceed, even if they were rejected"}}}
+		{Name: "held deletions", Value: "are cancelled if they were rejected, and otherwise proceed"}}}
 }
 
 func enable(r *gate.Request, q *ceremony.EnableApprovalsRequest) (*gate.Change, error) {
@@ -152,6 +152,11 @@ func configure(r *gate.Request, event string, p *kms.Approvers, given []kms.Sens
 	}
 	if err := r.ProveShares(shares); err != nil {
 		return nil, err
+	}
+	if p == nil {
+		if err := cancelRejectedFirst(r); err != nil {
+			return nil, err
+		}
 	}
 	writes, err := r.View.PutApprovers(p)
 	return &gate.Change{Event: event, Writes: writes, Answer: answer(r, p, nil)}, err

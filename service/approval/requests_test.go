@@ -374,10 +374,6 @@ func TestARejectedDeletionStaysHeld(t *testing.T) {
 	w.WantRefused(t, "approve", w.root, kms.OpApproveRequests, st.SignApprovals(w.root.Approvals(t), "c", true),
 		kms.CodeInvalidState)
 	w.wantKey(key, true)
-	w.disable()
-	w.pass(0)
-	w.wantKey(key, false)
-	w.wantRecords(0)
 }
 
 func TestReleaseDoesNotLiftTheHold(t *testing.T) {

@@ -68,15 +68,18 @@ func (v *View) Approval(ref fsm.Ref, now int64) (*kms.Approval, error) {
 	return nil, nil
 }
 
-// LacksApproval reports whether approvals are on and a scheduled deletion is not approved. The effect is the result
-// of KeyDeletion or ObjectErasure, and the note is that of the key or object.
+// LacksApproval reports whether a scheduled deletion is rejected, or is not approved while approvals are on. The effect
+// is the result of KeyDeletion or ObjectErasure, and the note is that of the key or object.
 func (v *View) LacksApproval(effect string, note *kms.DeletionNote) bool {
+	if effect != "" && note.Rejection() != "" {
+		return true
+	}
 	p, err := v.Approvers()
 	if p == nil || effect == "" {
 		return err != nil
 	}
 	a, _ := v.Approval(v.ApprovalRef(p, &kms.Approval{Effects: []string{effect}}), 0)
-	return a == nil || !p.Approves(a) || note.Rejection() != ""
+	return a == nil || !p.Approves(a)
 }
 
 // ShowsUnapproved is LacksApproval for responses. It adds no guard, so no decision to destroy may depend on it.

@@ -571,10 +571,14 @@ func cancelDeletion(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	if err := checkMaterialLeft(r, k); err != nil {
 		return nil, err
 	}
-	changed := k.Key
-	changed.Window, changed.Deletion, changed.Destroying, changed.Note = 0, 0, false, nil
-	changed.State = k.AfterCancel()
-	return finishKeyChange(r, c, &changed)
+	return finishKeyChange(r, c, WithoutDeletion(k.Key))
+}
+
+// WithoutDeletion returns k as it is once its deletion is cancelled.
+func WithoutDeletion(k kms.Key) *kms.Key {
+	k.State = k.AfterCancel()
+	k.Window, k.Deletion, k.Destroying, k.Note = 0, 0, false, nil
+	return &k
 }
 
 func listKeys(r *gate.Request, q *kms.ListRequest) (any, error) {

@@ -103,9 +103,7 @@ func replayEntry(r *gate.Request, _ *gate.Records) (any, error) {
 func restore(r *gate.Request, q *kms.RestoreObjectRequest) (*gate.Change, error) {
 	c, err := editAny(r, q.ObjectID, "object.restored", func(o *kms.Object) {
 		if o.Destroyed != 0 {
-			o.Destroyed, o.Note = 0, nil
-			o.Kept = false
-			o.Restored = r.LogNow()
+			markRestored(o, r.LogNow())
 		}
 		if q.Active && o.StateAt(r.LogNow()) != kms.ObjectActive {
 			o.State = kms.ObjectActive

@@ -3,6 +3,7 @@ package objects
 import (
 	"cmp"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -60,6 +61,39 @@ func RejectErasure(r *gate.Request, c *gate.Change, of catalog.ObjectRef, by str
 	defer catalog.WipeBody(o)
 	o.Note = o.Note.WithRejection(by)
 	return c.Put(r, r.View.IDs().Object(o.Account, o.ID), o)
+}
+
+func markRestored(o *kms.Object, now int64) {
+	o.Destroyed, o.Note = 0, nil
+	o.Kept = false
+	o.Restored = now
+}
+
+// CancelErasure returns the change that restores an object whose erasure was rejected, or nil if the object's erasure
+// has another effect. If another object has taken the name, that one keeps it. The caller must have checked key shares.
+func CancelErasure(r *gate.Request, of catalog.ObjectRef, effect string) (*gate.Change, error) {
+	o, err := r.View.Object(of.Account, of.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer catalog.WipeBody(o)
+	if r.View.ObjectErasure(o) != effect {
+		return nil, nil
+	}
+
+	r.Scope = kms.Scope{Account: o.Account, Region: r.Regions()[0]}
+	arn := o.ARN(r.Partition)
+	details := audit.Texts("object", arn)
+	markRestored(o, r.LogNow())
+	if kms.CodeOf(r.View.CheckObjectName(o)) == kms.CodeAlreadyExists {
+		details = append(details, audit.Texts("lostName", o.Attributes.Name)...)
+		o.Attributes.Name = ""
+		o.Attributes.NameIsURI = false
+	}
+
+	c := &gate.Change{Event: "object.restored", BeyondLimit: true}
+	c.Audit = append(c.Audit, r.ResourceEvent("RestoreRejectedObject", r.Scope, gate.TypeObject, arn, details...))
+	return c, store(r, c, o)
 }
 
 // Erase returns the change that ends an object for good. Only the scheduler may call it, after the waiting period.

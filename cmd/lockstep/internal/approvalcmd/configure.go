@@ -172,8 +172,9 @@ func (a commands) warnOfLaggingNodes(ctx context.Context, c *client.Client, meta
 
 func (a commands) disable() *cobra.Command {
 	cmd := &cobra.Command{Use: "disable [SHARE...]", Short: "Turn approvals off", Args: keyshares.Args,
-		Long: "Turns approvals off. Scheduled deletions that were waiting for approval then proceed on their " +
-			"deletion dates, even if an approver rejected them." + sharesHelp,
+		Long: "Turns approvals off. Deletions that an approver has rejected are cancelled: such a key stays " +
+			"disabled, and such a KMIP object is restored. The other scheduled deletions proceed on their dates." +
+			sharesHelp,
 		Example: "  lockstep approval disable\n  lockstep approval disable --collect"}
 	g := a.collector(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -199,15 +200,16 @@ func (a commands) reviewDisable(ctx context.Context, c *client.Client) {
 	w := a.review()
 	all, err := listAll(ctx, c, false)
 	if err != nil {
-		fmt.Fprintln(w, "Warning: held deletions will proceed, but could not be listed:\n"+cli.OneLine(err))
+		fmt.Fprintln(w, "Warning: held deletions will proceed unless they were rejected, but could not\nbe listed: "+
+			cli.OneLine(err))
 		return
 	}
 	if all.Requests = slices.DeleteFunc(all.Requests, isNotHeld); len(all.Requests) == 0 {
 		fmt.Fprintln(w, "No deletions are held for approval.")
 		return
 	}
-	fmt.Fprintln(w, "These deletions will proceed even if rejected by an approver. Overdue deletions\nwill proceed "+
-		"immediately. First cancel any deletions that you do not want.")
+	fmt.Fprintln(w, "Rejected deletions will be cancelled. The others will proceed, immediately if\nthey are "+
+		"overdue. First cancel any deletions that you do not want.")
 	printRequests(w, all)
 }
 
