@@ -84,7 +84,8 @@ Run the command again after an interruption or a change in Vault. Each run
 updates the keys and secrets that were copied earlier, unless they have since
 been modified in Lockstep. A value that was removed from Vault is soft-deleted
 in Lockstep, but never destroyed. The exit status is 1 if something could not be
-migrated, or if a copy differs from Vault.
+migrated, if a copy differs from Vault, or if a policy of the token filters the
+listings.
 
 The following are reported, but do not change the exit status:
 
@@ -209,6 +210,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 			"parent namespace, and the settings of nodes other than the one that responded. To accept a difference " +
 			"that starts with [ID], add --accept ID.")
 	}
+	r.checkListings(ctx)
 	if draftErr != nil || ctx.Err() != nil {
 		o.draftFile = ""
 	}

@@ -52,6 +52,7 @@ type vaultConnection struct {
 	firstPause time.Duration
 	answered   atomic.Bool // Vault has answered before, so its address is not mistyped.
 	isLockstep atomic.Bool // The variables of 'lockstep dev' lead to the cluster itself.
+	listed     []string    // the paths of the folders that were listed, which happens one at a time
 }
 
 // at returns a client for another mount.
@@ -191,16 +192,6 @@ func (s *vaultServer) call(ctx context.Context, method, path string, in map[stri
 
 func (s *vaultServer) get(ctx context.Context, path string, data any) error {
 	return s.call(ctx, http.MethodGet, path, nil, data)
-}
-
-// listNames returns the names in a folder. Vault answers 404 for an empty one.
-func (s *vaultServer) listNames(ctx context.Context, folder string) ([]string, error) {
-	var data struct{ Keys []string }
-	err := s.get(ctx, folder+"?list=true", &data)
-	if e, ok := errors.AsType[*vaultError](err); ok && e.isAbsence {
-		return nil, nil
-	}
-	return data.Keys, err
 }
 
 // mayPass reports whether a later try may succeed. The statuses are those that Vault's own client retries.

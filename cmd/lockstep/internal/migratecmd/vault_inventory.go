@@ -32,11 +32,11 @@ func (r *vaultRun) takeInventory(ctx context.Context) {
 		}
 	}
 	for _, folder := range slices.Sorted(maps.Keys(folders)) {
-		var data struct{ Keys []string }
-		if err := r.server.at("").get(ctx, escapePath(folder)+"?list=true", &data); err != nil && !isAbsent(err) {
+		names, err := r.server.at("").listNames(ctx, escapePath(folder))
+		if err != nil && !isAbsent(err) {
 			r.unmatched("%s could not be listed: %s", folder, cli.OneLine(err))
 		}
-		for _, name := range data.Keys {
+		for _, name := range names {
 			r.unmatched("%s/%s: %s", folder, name, folders[folder])
 		}
 	}

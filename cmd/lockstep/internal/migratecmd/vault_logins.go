@@ -118,7 +118,7 @@ func (r *vaultRun) draftedRoles(ctx context.Context) (map[string][]string, error
 func (r *vaultRun) compareSecretIDs(ctx context.Context, m *vaultdraft.Method, role *vaultdraft.Role,
 	name string) error {
 	s, path := r.server.at("auth/"+m.Path), "role/"+url.PathEscape(role.Name)+"/secret-id"
-	accessors, err := s.listNames(ctx, path)
+	accessors, err := s.listSecretIDs(ctx, path)
 	if err != nil {
 		return err
 	}

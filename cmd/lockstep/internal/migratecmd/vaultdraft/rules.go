@@ -82,6 +82,24 @@ func parseRules(text string) (rules []rule, err error) {
 	return rules, nil
 }
 
+// ListFilter is the member of a rule with which OpenBao drops names from listings.
+const ListFilter = "list_scan_response_keys_filter_path"
+
+// FilteredPaths returns the paths of a policy that have a ListFilter and may match one of the folders, which end in a
+// slash. It errs toward a match: only the text before the first wildcard or template is compared.
+func FilteredPaths(source string, folders []string) (paths []string, _ error) {
+	rules, err := parseRules(source)
+	for _, r := range rules {
+		start := r.path[:strings.IndexAny(r.path+"*", "*+{")]
+		isFilter := func(name string) bool { return strings.EqualFold(name, ListFilter) }
+		matches := func(folder string) bool { return strings.HasPrefix(folder, start) }
+		if slices.ContainsFunc(r.limits, isFilter) && slices.ContainsFunc(folders, matches) {
+			paths = append(paths, r.path)
+		}
+	}
+	return paths, err
+}
+
 func (r rule) allows(capability string) bool {
 	return slices.Contains(r.capabilities, capability) && !slices.Contains(r.capabilities, "deny")
 }
