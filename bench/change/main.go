@@ -14,6 +14,7 @@
 //
 //     go run ./bench/change
 //     go run ./bench/change -bao /usr/bin/bao -program /usr/bin/lockstep
+//     go run ./bench/change -etcd ” -cases keys -program /usr/bin/lockstep
 //     go run ./bench/change -bao /usr/bin/bao -cases versions,large
 package main
 
@@ -50,7 +51,7 @@ func main() {
 	flag.IntVar(&o.changes, "changes", 500,
 		"changes of one client in a round; 16 clients make four times as many, and the case large a twentieth")
 	flag.IntVar(&o.basePort, "base-port", 29200, "first of the 300 ports that the servers may use")
-	flag.StringVar(&o.etcd, "etcd", "etcd", "etcd's program, which Debian has in etcd-server")
+	flag.StringVar(&o.etcd, "etcd", "etcd", "etcd's program, which Debian has in etcd-server; empty to do without")
 	flag.StringVar(&o.bao, "bao", os.Getenv("LOCKSTEP_BAO"), "OpenBao's program, the baseline for secrets")
 	flag.StringVar(&o.program, "program", "", "absolute path of another lockstep binary to measure as well")
 	flag.Parse()
@@ -119,8 +120,8 @@ func (s *servers) measure(name string) error {
 // compare prints each target's cost, and its ratio to that of the first. The order rotates, so that drift in the
 // machine's speed affects all alike. The first round warms the servers up.
 func compare(o options, name string, targets []*target, clients int) error {
-	fmt.Printf("\n%-22s CPU of all nodes   latency  ratio (rounds)\n", fmt.Sprint(name, ", clients: ", clients))
-	cpu, latency := make([][]float64, len(targets)), make([][]float64, len(targets))
+	fmt.Printf("\n%s, clients: %d; ratios to the first, with their range\n", name, clients)
+	results := make([][]*lab.Result, len(targets))
 	for round := range o.rounds + 1 {
 		for turn := range targets {
 			i := (round + turn) % len(targets)
@@ -129,18 +130,24 @@ func compare(o options, name string, targets []*target, clients int) error {
 				return fmt.Errorf("%s: %w", targets[i].name, err)
 			}
 			if round > 0 {
-				cpu[i] = append(cpu[i], r.CPU)
-				latency[i] = append(latency[i], r.P50)
+				results[i] = append(results[i], r)
 			}
 		}
 	}
 	for i, t := range targets {
-		ratios := slices.Clone(cpu[i])
-		for round := range ratios {
-			ratios[round] /= cpu[0][round]
+		show := func(unit string, of func(*lab.Result) float64) {
+			var values, ratios []float64
+			for round, r := range results[i] {
+				values = append(values, of(r))
+				ratios = append(ratios, of(r)/of(results[0][round]))
+			}
+			fmt.Printf("    %7.0f %-20s %.2f (%.2f to %.2f)\n", lab.Median(values), unit, lab.Median(ratios),
+				slices.Min(ratios), slices.Max(ratios))
 		}
-		fmt.Printf("  %-24s %9.0f µs %6.0f µs  %.2f (%.2f to %.2f)\n", t.name, lab.Median(cpu[i]),
-			lab.Median(latency[i]), lab.Median(ratios), slices.Min(ratios), slices.Max(ratios))
+		fmt.Println(" ", t.name)
+		show("µs CPU of all nodes", func(r *lab.Result) float64 { return r.CPU })
+		show("µs latency", func(r *lab.Result) float64 { return r.P50 })
+		show("per second", func(r *lab.Result) float64 { return r.PerSecond })
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (s *servers) start() error {
 	if err := launch.Build(s.ctx, s.dir, "cmd/lockstep"); err != nil {
 		return err
 	}
-	if slices.Contains(s.cases, "keys") {
+	if slices.Contains(s.cases, "keys") && s.etcd != "" {
 		if err := s.startEtcd(); err != nil {
 			return fmt.Errorf("starting etcd (see -etcd): %w", err)
 		}
