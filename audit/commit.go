@@ -18,10 +18,11 @@ type group struct {
 	// lines holds the rendered records, which are not yet linked into the hash chain. It is guarded by Log.mu while the
 	// group is Log.pending, and then owned by the goroutine that runs Log.commit.
 	lines       []*chain.Unlinked
-	wantHead    bool         // guarded like lines: end the batch with a signature over the chain (AuditHead)
-	wantStop    bool         // guarded like lines: append AuditStopped last
-	wantNotices bool         // guarded like lines: write a batch for Log.notices even if lines is empty
-	waiters     []sinkWaiter // guarded like lines
+	wantHead    bool           // guarded like lines: end the batch with a signature over the chain (AuditHead)
+	wantStop    bool           // guarded like lines: append AuditStopped last
+	wantNotices bool           // guarded like lines: write a batch for Log.notices even if lines is empty
+	waiters     []sinkWaiter   // guarded like lines
+	syncs       []*syncRequest // guarded like lines
 
 	settled    chan struct{} // closed under Log.mu when the batch has succeeded or failed
 	err        error         // written before settled is closed
@@ -45,6 +46,7 @@ type batch struct {
 	lastPos     chainPos
 	preamble    []notice       // the log's own records, which start the batch
 	waiters     []sinkWaiter   // notified under Log.mu
+	syncs       []*syncRequest // reported under Log.mu
 	numNotices  int            // number of entries from Log.notices in this batch
 	numLate     int            // number of entries from Log.late in this batch
 	endsBlocked *blockedPeriod // the outage that ends when enough sinks have this batch, or nil
@@ -84,6 +86,10 @@ func (l *Log) renewPending() {
 func (l *Log) enqueue(line *chain.Unlinked) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.enqueueLocked(line)
+}
+
+func (l *Log) enqueueLocked(line *chain.Unlinked) (*group, error) {
 	switch {
 	case l.closed:
 		return nil, ErrClosed
@@ -224,6 +230,7 @@ func (l *Log) newBatch(g *group, now time.Time) *batch {
 		b = new(batch)
 	}
 	b.group, b.waiters, b.createdAt, b.signer, b.refs = g, g.waiters, now, l.signer, 1
+	b.syncs = g.syncs
 	b.First = l.seq + 1
 	for _, m := range l.sinks {
 		if !m.chosen {

@@ -25,7 +25,8 @@
 //	  a file fails
 //	process dies                       a prefix, a torn line   no response was sent; one second of counts and
 //	                                                           the records queued by Later are lost
-//	power fails, durability "write"    a prefix                records of sent responses may be lost
+//	power fails, durability "write"    a prefix                records of sent responses may be lost, but not
+//	                                                           the intents of acknowledged changes
 //	file moved, deleted or replaced    all, in the new file    nil; error while the path cannot be opened
 //
 // The most important invariant is that no response is sent without an audit record.

@@ -77,13 +77,14 @@ type FileSink struct {
 	sweeping        atomic.Bool
 	closing         atomic.Bool
 	diskFull        atomic.Bool           // the last write failed because the disk was full
+	newName         atomic.Bool           // the directory has not been synced since a file was opened
 	lastOpened      atomic.Pointer[file]  // the latest regular file in out, for Sync
 	rotateErr       atomic.Pointer[error] // error of the last rotation, or nil
 	removeErr       atomic.Pointer[error] // why the last sweep could not remove a file, or nil
 	compressErr     atomic.Pointer[error] // error of the last compression, or nil
-	syncErr         atomic.Pointer[error] // first failed fsync, after which written records may be lost; or nil
+	syncErr         atomic.Pointer[error] // last failed fsync, after which written records may be lost; or nil
 
-	syncMu sync.Mutex // serializes calls of Sync
+	syncMu sync.Mutex // serializes calls of syncWritten
 
 	mu       sync.Mutex
 	unsynced []file // guarded by mu: previous files that may still have unsynced data
@@ -221,6 +222,7 @@ func (s *FileSink) open() error {
 				s.markSyncFailed(err)
 			}
 		}
+		s.newName.Store(true)
 		s.lastOpened.Store(&f)
 	}
 	if err != nil {

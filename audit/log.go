@@ -90,7 +90,7 @@ type Options struct {
 	Now     func() time.Time // nil means time.Now
 
 	// RequireFile demands that a regular file is among the sinks that accept each record. It has no effect if no sink
-	// is a regular file.
+	// is a regular file. It also makes a change wait until a file has its intent on disk; see Log.Intend.
 	RequireFile bool
 	// StateFile keeps the end of the chain and the progress of each sink across restarts. If it is empty, a start knows
 	// only what the file sinks hold.
@@ -117,6 +117,7 @@ type Log struct {
 	eventCounter atomic.Uint64                 // counter for the second half of event IDs
 	linePool     sync.Pool                     // of *chain.Unlinked
 	blocked      atomic.Pointer[blockedPeriod] // nil unless records cannot be written; changed only under mu
+	refusedAt    atomic.Int64                  // when Intend last failed to sync, in Unix ns
 	refusals     refusalCounter
 	state        *stateFile
 	running      runningChanges
@@ -251,16 +252,29 @@ func (l *Log) append(r *Record) error {
 // they share a write. After about maxDocument bytes, it waits for them to be written, so that one call cannot fill the
 // queue.
 func (l *Log) AppendAll(records []Record) error {
+	_, err := l.appendAll(records, false)
+	return err
+}
+
+// appendAll is AppendAll. With sync, it also starts to sync the records, and returns the requests to wait for.
+func (l *Log) appendAll(records []Record, sync bool) (syncs []*syncRequest, err error) {
 	var groups []*group
-	var err error
 	for i, waiting := 0, 0; i < len(records) && err == nil; i++ {
 		records[i].EventID = l.nextID()
 		line := records[i].appendUnclosed(make([]byte, 0, 2<<10))
 		records[i].Size = len(line)
+		unlinked := new(chain.Unlinked).Set(line)
+
 		var g *group
-		if g, err = l.enqueue(new(chain.Unlinked).Set(line)); err == nil {
+		l.mu.Lock()
+		if g, err = l.enqueueLocked(unlinked); err == nil {
 			groups = append(groups, g)
 		}
+		if err == nil && sync {
+			syncs = append(syncs, g.requestSync(false))
+		}
+		l.mu.Unlock()
+
 		if waiting += len(line); waiting >= maxDocument || i == len(records)-1 {
 			for _, g := range groups {
 				<-g.settled
@@ -270,9 +284,9 @@ func (l *Log) AppendAll(records []Record) error {
 		}
 	}
 	if err != nil {
-		return l.markBlocked(err)
+		return nil, l.markBlocked(err)
 	}
-	return nil
+	return syncs, nil
 }
 
 // markBlocked marks the log as blocked after a write failed with err, and returns the error for the caller. It queues
@@ -360,7 +374,11 @@ func (l *Log) SetSigner(s Signer) {
 // sinks have the record and one file sink has synced it to disk. That sync happens even if FileOptions.Fsync is off. It
 // returns false if there is no signer.
 func (l *Log) SignHead() (chain.Head, bool, error) {
-	g, err := l.updatePending(func(g *group) { g.wantHead = true })
+	var synced *syncRequest
+	g, err := l.updatePending(func(g *group) {
+		g.wantHead = true
+		synced = g.requestSync(true)
+	})
 	if err != nil {
 		return chain.Head{}, false, l.markBlocked(err)
 	}
@@ -372,7 +390,7 @@ func (l *Log) SignHead() (chain.Head, bool, error) {
 		return chain.Head{}, false, nil
 	}
 	// The record was written, so this failure does not block the log.
-	if err := l.syncThrough(g.signedHead.Seq); err != nil {
+	if err := l.awaitSyncs(synced); err != nil {
 		return chain.Head{}, false, err
 	}
 	return *g.signedHead, true, nil

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -24,11 +23,10 @@ type sinkQueue struct {
 	file  bool       // the sink is a regular file, or may open as one; changes together with sink
 	ready *sync.Cond // uses Log.mu; signalled when a batch is queued or the log is closed
 
-	syncing atomic.Bool // Log.syncThrough is syncing this sink, or waiting to do so
-
-	// These two belong to the running write, and are guarded by Log.mu between writes.
+	// These three belong to the running write, and are guarded by Log.mu between writes.
 	reportingGap bool // the batch being written is gapReport
 	buffered     streamBuffer
+	harmless     *error // see fileSync
 
 	// The fields below are guarded by Log.mu.
 	queue          []*batch
@@ -43,7 +41,6 @@ type sinkQueue struct {
 	lastAccepted chainPos // the last record that the sink acknowledged
 	gapStart     uint64   // sequence number of the first record that the sink missed; 0 if there is no gap
 	gapErr       error    // the cause of the gap
-	lastGapEnd   uint64   // last record of the most recently reported gap, or 0
 	gapReport    *batch   // the batch whose AuditRecordsMissed reports the gap
 	nextGapStart uint64   // first record of a second gap that began after gapReport, or 0
 	retryAt      time.Time
@@ -53,8 +50,10 @@ type sinkQueue struct {
 	numMissed   uint64 // number of records missed
 	lastErr     error  // error of the last write, or nil
 
-	awaitedSeq uint64        // sequence number of the record that the caller of awaitRecord waits for
-	awaitDone  chan struct{} // closed when the sink has written or missed that record; nil if nobody waits
+	toSync        []fileSync // the requests that wait for the next sync
+	unsyncedBytes int        // bytes accepted since the last sync began
+	syncBegan     time.Time  // when the running sync began; zero if there is none
+	syncErr       error      // why the last sync failed or was late, or nil
 }
 
 // addSinks creates a queue for each sink.
@@ -171,6 +170,9 @@ func (l *Log) deliver(b *batch) {
 			b.filesLeft++
 		}
 	}
+	for _, q := range b.syncs {
+		q.expect(b.filesLeft)
+	}
 	for _, m := range l.sinks {
 		if !m.chosen || m.hung || m.gapStart != 0 && m.gapReport == nil || m.nextGapStart != 0 {
 			why := m.gapErr
@@ -239,6 +241,9 @@ func (l *Log) dequeue(m *sinkQueue) *batch {
 	m.queuedBytes -= len(b.Lines)
 	m.writing, m.writeStartedAt = b, l.options.Now()
 	m.reportingGap = m.gapReport == b
+	if f, ok := m.sink.(*FileSink); ok {
+		m.harmless = f.syncErr.Load()
+	}
 	l.armTimer()
 	return b
 }
@@ -272,10 +277,10 @@ func (l *Log) finishWrite(m *sinkQueue, b *batch, err error) {
 		b.notifyWaiters(m, nil)
 		m.numAccepted += uint64(len(b.Ends))
 		if m.gapReport == b {
-			m.gapReport, m.gapStart, m.nextGapStart, m.lastGapEnd = nil, m.nextGapStart, 0, b.First-1
+			m.gapReport, m.gapStart, m.nextGapStart = nil, m.nextGapStart, 0
 			l.signNotice(m)
 		}
-		m.notifyWaiter()
+		l.startSync(m, b)
 		if m.gapStart == 0 {
 			m.gapErr = nil
 		}
@@ -297,7 +302,7 @@ func (m *sinkQueue) markMissed(b *batch, why error) {
 	} else {
 		m.markMissedFrom(b.First, why)
 	}
-	m.notifyWaiter()
+	b.reportSyncs(m, why)
 }
 
 // markMissedFrom records that the sink lacks the records from the given sequence number onwards. The caller must hold

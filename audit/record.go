@@ -57,6 +57,8 @@ type Record struct {
 	Materials    []Pair // further members of additionalEventData, which name key material
 	Claim        Claim  // additionalEventData.claimedIdentity
 
+	NoSync bool // not rendered: the event's response does not wait for the disk; see Log.Intend and Log.Conclude
+
 	Size int // bytes of the line, without its chain link; set by Log.Append, and 0 if the record was only counted
 }
 

@@ -320,7 +320,7 @@ func TestRemovalIsSignedFirst(t *testing.T) {
 		d := &disk{}
 		o.files = removalObserver{d, func(string) {
 			removed++
-			if len(d.synced) != 1 || d.synced[0] != path {
+			if len(d.synced) == 0 || d.synced[0] != path {
 				t.Errorf("synced: %q", d.synced)
 			}
 			if all := names(readTrail(t, path)); fmt.Sprint(all[len(all)-2:]) != "[AuditFileRemoved AuditHead]" {

@@ -26,8 +26,8 @@ func TestHeadsAreSecured(t *testing.T) {
 			must(t, l.Append(record("Before")))
 			must(t, os.Rename(path, filepath.Join(filepath.Dir(path), "moved")))
 			must(t, l.Append(record("After")))
-			left, synced := 1, 2
-			if fsync { // Each batch is already synced.
+			left, synced := 1, 3 // The current file is synced as written, and as found at its path.
+			if fsync {           // Each batch is already synced.
 				left, synced = 0, 0
 			}
 			if len(s.unsynced) != left {
@@ -148,7 +148,7 @@ func TestHeadsAreOnTheDiskThatIsAsked(t *testing.T) {
 			_, signed, err := l.SignHead()
 			return signed, err
 		}
-		d.set(func() { d.slow = time.Second })
+		d.set(func() { d.slow = 900 * time.Millisecond })
 		if signed, err := sign(); !signed || err != nil {
 			t.Errorf("while the file is behind: %v, %v", signed, err)
 		}
@@ -164,7 +164,7 @@ func TestHeadsAreOnTheDiskThatIsAsked(t *testing.T) {
 		d.set(func() { d.fail = errDisk })
 		var all sync.WaitGroup
 		all.Go(func() {
-			if signed, err := sign(); signed || !errors.Is(err, errRecordMissing) && !errors.Is(err, ErrHung) {
+			if signed, err := sign(); signed || (!errors.Is(err, errDisk) && !errors.Is(err, ErrHung)) {
 				t.Errorf("the file missed it: %v, %v", signed, err)
 			}
 		})

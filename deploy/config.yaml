@@ -46,7 +46,7 @@ audit:
   #sinks: []             # more destinations, such as syslog+tls://logs.example.com:6514?ca_file=/etc/lockstep/logs-ca.pem
   #require: 1            # how many destinations, including the file, must accept each record
   #require_file: true    # false: syslog or stdout alone may accept a record, which can then be lost
-  #durability: write     # fsync: a record survives power loss, and each call waits for the disk
+  #durability: write     # fsync: reads and cryptographic calls wait for the disk too, as changes do
   #timeout: 2s
   #max_size: 268435456
   #max_age: 24h

@@ -27,6 +27,9 @@ const (
 	eventAdopted  = "FailoverAdopted"
 )
 
+// changeActivated is the transaction of a cluster's first unseal.
+const changeActivated = "seal.activated"
+
 const (
 	eventQueueSize     = 256             // events that may wait to be recorded
 	eventRetryInterval = time.Second     // pause between attempts to record an event
@@ -152,6 +155,7 @@ func (n *node) recordChange(e cluster.Event, transaction []byte, propose func() 
 	if !audit.IsBookkeeping(e.Change) {
 		rec := n.newEventRecord(cmp.Or(e.Name, audit.EventStateChanged))
 		rec.Details = clusterEventDetails(e)
+		rec.NoSync = e.Change == changeActivated // Unsealing never waits for the audit disk.
 		if e.Member != "" {
 			rec.Resources = []audit.Resource{{ARN: e.Member, Type: gate.TypeMember}}
 		}

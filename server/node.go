@@ -396,7 +396,7 @@ func (n *node) activateSealConfig(ctx context.Context, was seal.Config, b *seal.
 		if err != nil {
 			return err
 		}
-		txn := &fsm.Txn{Event: "seal.activated", Based: n.cluster.LogNow(),
+		txn := &fsm.Txn{Event: changeActivated, Based: n.cluster.LogNow(),
 			Guards: []fsm.Guard{{Kind: fsm.KindSealConfig, ID: catalog.SealConfigID, Revision: revision}},
 			Writes: []fsm.Write{{Kind: fsm.KindSealConfig, ID: catalog.SealConfigID, Revision: n.fsm.View().NextRevision(fsm.KindSealConfig, catalog.SealConfigID), Body: body}}}
 		if _, err := rand.Read(txn.ID[:]); err != nil {

@@ -115,6 +115,8 @@ const (
 		"directory, and restart this node"
 	besideWarning = "a configured audit file is another node's, so this node writes to its own file beside it: " +
 		"put that file's path into audit.file or audit.sinks, and restart this node"
+	syncWarning = "the audit log could not be synced in time, so this node refuses changes until a sync succeeds: " +
+		"repair its disk, or raise audit.timeout"
 	auditStateWarning = "the audit state cannot be saved, so a restart can reuse record numbers: free space in the " +
 		"data directory, or repair its disk"
 )
@@ -132,6 +134,9 @@ func (n *node) auditWarnings() (all []warning) {
 		if errors.Is(s.LastError, audit.ErrShared) {
 			all = append(all, warning{text: sharedSinkWarning, urgent: true, detail: s.LastError.Error()})
 		}
+	}
+	if err := n.audit.SyncFailure(); err != nil {
+		all = append(all, warning{text: syncWarning, urgent: true, detail: err.Error()})
 	}
 	if stats.StateError != nil {
 		all = append(all, warning{text: auditStateWarning, urgent: true, detail: stats.StateError.Error()})
@@ -199,6 +204,10 @@ func checkAuditFiles(cfg config.Node) (warnings []string, err error) {
 func (n *node) auditProblem() string {
 	if n.audit.Blocked() {
 		return "this node cannot write its audit records"
+	}
+	// This reason expires, because only another change would show that the disk has recovered.
+	if n.audit.RefusedChangeWithin(15*time.Second) && n.audit.SyncFailure() != nil {
+		return "this node cannot sync its audit records"
 	}
 	return ""
 }

@@ -129,6 +129,9 @@ func (r *run) archiveAuditLog(n *node) error {
 		}
 		log.Copies = append(log.Copies, c)
 	}
+	if !r.configured(sinkOptOut) {
+		n.trail.LostIntents = append(n.trail.LostIntents, log.LostRequests()...)
+	}
 	r.audit.Logs = append(r.audit.Logs, log)
 	return err
 }

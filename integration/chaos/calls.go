@@ -107,7 +107,7 @@ func (r *run) recordResponse(n *node, begin time.Duration, requestID string, err
 		}
 		if r.counts["call "+string(how)]++; err == nil || code != "" && code != kms.CodeAuditBlocked {
 			h.Answers = append(h.Answers, check.Answer{Node: n.name, RequestID: requestID, Begin: begin, End: r.now(),
-				MaybeUnauthenticated: !known, OutcomeUnknown: code == kms.CodeOutcomeUnknown})
+				MaybeUnauthenticated: !known, OutcomeUnknown: code == kms.CodeOutcomeUnknown, Succeeded: err == nil})
 		}
 	})
 }

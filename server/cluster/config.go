@@ -62,8 +62,8 @@ type Config struct {
 	RaftLogger  *slog.Logger // logger for Raft's own messages; nil means Logger
 	// Events is called for each Event. It must not block, and may be nil.
 	Events func(Event)
-	// RecordChange audits a change, as audit.Log.Change does: it calls propose unless it returns an error. If it is
-	// nil, named events go to Events once their change is applied.
+	// RecordChange audits a change, as audit.Log.Change does: after an error, the change must not be acknowledged.
+	// If it is nil, named events go to Events once their change is applied.
 	RecordChange func(e Event, transaction []byte, propose func() (applied bool, err error)) error
 	// RecordAdopted, if set, audits the transactions that a failover is about to apply, although this node does not
 	// know that they were committed.

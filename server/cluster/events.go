@@ -50,17 +50,30 @@ func (n *Node) emit(e Event) {
 	}
 }
 
-// record calls propose between the intent and the outcome of e. It returns an error only if it did not call propose.
+// record calls propose between the intent and the outcome of e. It returns an error if it did not call propose, or
+// if the change must not be acknowledged.
 func (n *Node) record(e Event, transaction []byte, propose func() (applied bool, err error)) error {
 	if n.cfg.RecordChange == nil {
 		if applied, _ := propose(); applied && e.Name != "" {
 			n.emit(e)
 		}
-	} else if n.cfg.RecordChange(e, transaction, propose) != nil {
-		return rpc.Errorf(rpc.KindDisk, "node %s cannot write its audit log, so it did not make the change; "+
+		return nil
+	}
+
+	proposed := false
+	err := n.cfg.RecordChange(e, transaction, func() (bool, error) {
+		proposed = true
+		return propose()
+	})
+	switch {
+	case err == nil:
+		return nil
+	case proposed:
+		return rpc.Errorf(rpc.KindOutcomeUnknown, "node %s made the change, but cannot sync its audit log; "+
 			"run 'lockstep doctor'", n.name)
 	}
-	return nil
+	return rpc.Errorf(rpc.KindDisk, "node %s cannot write its audit log, so it did not make the change; "+
+		"run 'lockstep doctor'", n.name)
 }
 
 // reportedConditions holds what emitConditionChanges last reported about the lease and the clock. Only the keepLease

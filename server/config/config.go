@@ -111,9 +111,9 @@ type Audit struct {
 	File  string   `yaml:"file" help:"file for the audit records (mode 0600), outside the data directory"`
 	Sinks []string `yaml:"sinks" help:"additional audit destinations, such as file:/path or syslog+tls://host:port"`
 
-	Durability string `yaml:"durability" help:"'write' to survive a process crash, 'fsync' to survive power loss"`
+	Durability string `yaml:"durability" help:"'write' to sync the records of changes, 'fsync' to sync every record"`
 
-	Timeout time.Duration `yaml:"timeout" help:"timeout for writing a record to an audit sink"`
+	Timeout time.Duration `yaml:"timeout" help:"timeout for writing a record to an audit sink, or syncing it"`
 	Require int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
 
 	RequireFile bool `yaml:"require_file" help:"require each record to reach a regular file, to avoid losing records"`

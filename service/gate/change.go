@@ -186,6 +186,7 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 		case fsm.Applied, fsm.Repeated:
 			r.index, r.applied = outcome.Index, true
 			if outcome.Status == fsm.Repeated && r.Call.IdempotencyKey != "" {
+				r.replayed = true
 				return r.replayResponse(ctx, outcome.Refs, len(txn.Writes) > 0)
 			}
 			if r.answerAfter != nil {

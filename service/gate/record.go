@@ -24,6 +24,7 @@ type recorded struct {
 	eventID       [16]byte          // event id of the audit record
 	included      includedOperation // set by NoteIncluded
 	intents       []*audit.Record   // the events that await their outcome: the call, then any included operation
+	replayed      bool              // the call acknowledges the change of an earlier one
 	claim         auth.Claim        // set by NoteClaim
 
 	materials     []usedMaterial  // see NoteMaterial
@@ -91,6 +92,7 @@ func (r *Request) audit(answer any, err error) error {
 		return r.auditParts(rec)
 	}
 	changed := r.applied || kms.CodeOf(err) == kms.CodeOutcomeUnknown
+	rec.NoSync = !r.replayed // The first attempt may have failed because its own record reached no disk.
 	blocked := r.appendRecord(&rec, changed)
 	r.eventID = rec.EventID
 	return blocked

@@ -3,6 +3,7 @@ package gate
 import (
 	"cmp"
 	"context"
+	"reflect"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
@@ -281,7 +282,7 @@ func (r *Request) runAdmin(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	r.Release()
-	if r.Op.Mutates && !r.handler.urgent {
+	if r.Op.Mutates && !r.handler.urgent && !isRehearsal(r.Call.Request) {
 		if err := r.intend(nil, nil); err != nil {
 			return nil, err
 		}
@@ -290,4 +291,15 @@ func (r *Request) runAdmin(ctx context.Context) (any, error) {
 	r.index = max(r.index, index)
 	r.applied = err == nil && r.Op.Mutates
 	return answer, err
+}
+
+// isRehearsal reports whether a request only asks what its operation would do.
+func isRehearsal(request any) bool {
+	for _, name := range []string{"DryRun", "Drill"} {
+		field := reflect.ValueOf(request).Elem().FieldByName(name)
+		if field.IsValid() && field.Bool() {
+			return true
+		}
+	}
+	return false
 }

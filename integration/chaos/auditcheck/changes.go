@@ -29,7 +29,7 @@ var bookkeeping = []string{"audit.anchored", "time.noted", "restore.staged", "re
 // IsIntent reports whether a line is the record that precedes a proposal, or its withdrawal.
 func IsIntent(line []byte) bool { return bytes.Contains(line, []byte(`"eventName":"AuditIntent`)) }
 
-type intent struct{ Event, Transaction, Operation string }
+type intent struct{ Event, Request, Transaction, Operation string }
 
 // intents returns the intents among some lines that were not withdrawn.
 func intents(lines []byte) []intent {
@@ -59,6 +59,14 @@ func (l Log) lostIntents() []intent {
 		}
 	}
 	return lost
+}
+
+// LostRequests returns the ids of the requests that have an intent which is in no file.
+func (l Log) LostRequests() (ids []string) {
+	for _, in := range l.lostIntents() {
+		ids = append(ids, in.Request)
+	}
+	return ids
 }
 
 // CheckChanges returns an error unless a search finds each change.

@@ -100,6 +100,9 @@ func (h *History) findUnauditedCall() string {
 	counted := map[string]int{}
 	for _, a := range h.Answers {
 		switch t := h.Trails[a.Node]; {
+		case a.Succeeded && a.RequestID != "" && slices.Contains(t.LostIntents, a.RequestID):
+			return fmt.Sprintf("%s acknowledged the change %s of %.4f, and a power cut removed its intent", a.Node,
+				a.RequestID, a.Begin.Seconds())
 		case t.Recorded[a.RequestID], a.Begin < t.MayBeLostBefore, a.MaybeUnauthenticated && h.justBeforeACrash(a):
 		case a.OutcomeUnknown && t.Intended[a.RequestID]:
 		case a.MaybeUnauthenticated && counted[a.Node] < t.UnauthenticatedCount:

@@ -108,6 +108,10 @@ func TestOtherRules(t *testing.T) {
 	judge(t, "a user is counted", trail(Trail{UnauthenticatedCount: 1}, user), Audited)
 	judge(t, "lost with a kill", trail(Trail{Crashes: []time.Duration{3 * s}}, user), Audited)
 	judge(t, "lost with the power", trail(Trail{MayBeLostBefore: 3 * s}, user), "")
+	lost, done := Trail{Recorded: map[string]bool{"1": true}, LostIntents: []string{"1"}}, user
+	done.Succeeded = true
+	judge(t, "the lost intent of a success", trail(lost, done), Audited)
+	judge(t, "the lost intent of an unknown outcome", trail(lost, unknown), "")
 
 	judge(t, "one index", History{States: []State{{Index: 1}, {Index: 1, Digest: [32]byte{1}}}}, Agreement)
 	judge(t, "two indexes", History{States: []State{{Index: 1}, {Index: 2, Digest: [32]byte{1}}}}, "")

@@ -144,12 +144,14 @@ type Answer struct {
 	// its own. It is enough that a summary record counts the call.
 	MaybeUnauthenticated bool
 	OutcomeUnknown       bool // The response was outcome_unknown, which is also what an intent alone says.
+	Succeeded            bool
 }
 
 // Trail summarizes a node's audit files at the end of the run.
 type Trail struct {
 	Recorded             map[string]bool // request ids
 	Intended             map[string]bool // request ids of intents
+	LostIntents          []string        // request ids of the intents that a power cut removed from all files
 	UnauthenticatedCount int             // number of unauthenticated calls counted in summary records
 	// Crashes holds, in order, a time just after each crash of the node. The summary records for the last calls before
 	// a crash may be missing.

@@ -87,6 +87,14 @@ var productBugs = []Bug{
 		{"audit/intent.go", "if err := l.Intend(transaction, events...)",
 			"if BUG { done, err := propose(); propose = func() (bool, error) { return done, err } }; OLD"},
 	}},
+	// A change is acknowledged while its intent is only in the page cache.
+	{Name: "answer-before-sync", Test: Test{"audit", "TestChangesWaitForOneSharedSync"}, edits: []edit{
+		{"audit/intent.go", "waits := l.options.RequireFile", "OLD && !BUG"},
+	}},
+	// An intent is written, but not synced.
+	{Name: "intent-not-synced", Rules: []check.Rule{check.Audited}, edits: []edit{
+		{"audit/intent.go", "l.options.RequireFile && !events[0].NoSync", "OLD && !BUG"},
+	}},
 	// A response leaves once any sink has accepted its record, even a socket.
 	{Name: "socket-is-a-record", Rules: []check.Rule{check.Audited}, edits: []edit{
 		{"server/sinks.go", "RequireFile: cfg.Audit.RequireFile", "OLD && !BUG"},

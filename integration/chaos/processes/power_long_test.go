@@ -3,6 +3,7 @@
 package processes
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -34,17 +35,20 @@ func provenDisk(t *testing.T, dir string) *disk {
 	return d
 }
 
-// The workstation has its own disk, because any sync on ext4 also saves the names that other processes have made.
+// The workstation and the audit files have their own disks, because any sync on ext4 also saves the names that other
+// processes have made.
 func TestPowerCut(t *testing.T) {
 	need.Root(t, "to mount a loop device")
 	dir, sweep, err := TempDir()
 	must(t, err)
 	t.Cleanup(func() { must(t, sweep()) })
 	servers, desk := provenDisk(t, filepath.Join(dir, "servers")), provenDisk(t, filepath.Join(dir, "desk"))
+	trails := provenDisk(t, filepath.Join(dir, "trails"))
 
 	t.Cleanup(testcluster.RemoveBinary)
 	c := testcluster.Start(t, testcluster.Options{Processes: true, TLS: true, Config: func(_ int, cfg *config.Node) {
 		cfg.DataDir = filepath.Join(servers.dir, cfg.Name)
+		cfg.Audit.File = filepath.Join(trails.dir, cfg.Name+".jsonl")
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond
 		cfg.KMIPListen = freeport.Addr(t)
 	}})
@@ -88,10 +92,16 @@ func TestPowerCut(t *testing.T) {
 		shell(step[1])
 	}
 
-	must(t, servers.shutDown(flushNothing))
+	must(t, errors.Join(trails.shutDown(flushNothing), servers.shutDown(flushNothing)))
 	c.Kill()
 	stop()
-	must(t, errors.Join(servers.remount(), desk.cutPower(false)))
+	must(t, errors.Join(trails.remount(), servers.remount(), desk.cutPower(false)))
+
+	var recorded []byte
+	for _, n := range c.Nodes {
+		lines, _ := os.ReadFile(n.Config.Audit.File) // The power cut may have taken the file.
+		recorded = append(recorded, lines...)
+	}
 
 	c.Shares = strings.Fields(shell(newShares))
 	for _, n := range c.Nodes {
@@ -101,10 +111,17 @@ func TestPowerCut(t *testing.T) {
 	c.Unseal()
 	keys, present := <-written, shell("lockstep key list")
 	t.Logf("%d writes were acknowledged", len(keys))
+	unrecorded := 0
 	for _, key := range keys {
 		if !strings.Contains(present, key) {
 			t.Fatalf("the key %s is lost", key)
 		}
+		if !bytes.Contains(recorded, []byte(key)) {
+			unrecorded++
+		}
+	}
+	if unrecorded > 0 {
+		t.Errorf("%d of %d acknowledged keys have no audit record", unrecorded, len(keys))
 	}
 	if len(keys) == 0 {
 		t.Error("no write was acknowledged")
