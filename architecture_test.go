@@ -122,7 +122,7 @@ var privileges = []privilege{
 		[]string{"seal", "seal/provider/wrapper.go", "service/catalog", "service/catalog/recordid",
 			"service/gate/shares.go", "service/iam/first.go", "service/iam/recovery.go",
 			"service/operator/autounseal.go", "service/operator/rekey.go", "server/ceremonies/failover.go",
-			"server/ceremonies/init.go",
+			"server/ceremonies/init.go", "service/operator/rekey_autounseal.go",
 			"server/node.go", "server/sponsor.go", "server/unattended.go", "server/autounseal/autounseal.go",
 			"server/peerunseal", "server/backup/staged.go", "server/backup/archive/archive.go"},
 	},
@@ -166,7 +166,8 @@ var privileges = []privilege{
 			"service/merge/review.go", "service/approval/requests.go:Sweep", "service/gate/approval.go:UseApproval",
 			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go",
 			"service/merge/rejoin.go:remindFor", "service/operator/discard.go:completeDiscard",
-			"service/approval/cancel.go:cancelRejectedFirst"},
+			"service/approval/cancel.go:cancelRejectedFirst",
+			"service/operator/rekey_autounseal.go:keepAutoUnseal"},
 	},
 	{
 		"read the catalog without a request",

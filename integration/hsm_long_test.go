@@ -129,7 +129,8 @@ func TestHSMByThePage(t *testing.T) {
 	h.addKey(name)
 
 	h.rekey()
-	h.addKey(name)
+	h.powerCut()
+	h.allSay(ceremony.AutoUnsealReady)
 	h.mustRun("lockstep operator snapshot save "+h.dir+"/backup", nil)
 	h.mustRun("lockstep operator snapshot restore --yes "+h.dir+"/backup", h.c.Shares)
 	h.allSay(ceremony.AutoUnsealMissing)

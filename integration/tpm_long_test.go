@@ -32,6 +32,10 @@ func TestUnsealByPeers(t *testing.T) {
 		}
 	}
 
+	if said, err := r.replaceShares(""); err != nil {
+		t.Fatalf("%v: %s", err, said)
+	}
+
 	// A rolling restart needs no operator. The last node is unsealed by a node that was itself restarted.
 	for i, n := range nodes {
 		n.Kill()

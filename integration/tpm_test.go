@@ -42,6 +42,10 @@ func TestUnsealByTPM(t *testing.T) {
 	r, tpms, add := withTPMs(t, "tpm:")
 	nodes := r.c.Nodes
 
+	if said, err := r.replaceShares(""); err != nil {
+		t.Fatalf("%v: %s", err, said)
+	}
+
 	// Simulate a power cut in which a mainboard dies.
 	for i, n := range nodes {
 		n.Kill()

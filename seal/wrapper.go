@@ -74,3 +74,12 @@ func (c Config) Unwrap(w Wrapper, key []byte, allowUnlocked bool) (*Barrier, err
 		return nil
 	})
 }
+
+// ProveWrapper is like Unwrap, but only checks the wrapping key. c may be an earlier configuration than the Barrier's.
+func (b *Barrier) ProveWrapper(c Config, w Wrapper, key []byte) error {
+	opened, err := c.Unwrap(w, key, b.allowUnlocked)
+	if err == nil {
+		opened.Wipe()
+	}
+	return err
+}

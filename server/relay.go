@@ -204,7 +204,7 @@ func (n *node) Absent(ctx context.Context, v *catalog.View) (members, former map
 }
 
 // Ask implements gate.Cluster. Members that the leader does not reach count as silent without being asked.
-func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
+func (n *node) Ask(ctx context.Context, timeout time.Duration, question []byte) (answers [][]byte, silent int) {
 	away := map[string]bool{}
 	list := func(ctx context.Context) []string {
 		members, _ := n.cluster.Members(ctx)
@@ -213,7 +213,7 @@ func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, sile
 		}
 		return n.otherNames(members)
 	}
-	return askAll(ctx, list, func(ctx context.Context, name string) ([]byte, error) {
+	return askAll(ctx, timeout, list, func(ctx context.Context, name string) ([]byte, error) {
 		if away[name] {
 			return nil, transport.ErrUnreachable
 		}
@@ -227,9 +227,10 @@ func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, sile
 
 // askAll calls all members concurrently, and returns their responses and the number of members that did not respond.
 // The timeout starts only after the members are known. Without a leader, listing them could use up the whole timeout.
-func askAll(ctx context.Context, members func(context.Context) []string, call func(context.Context, string) ([]byte, error)) (answers [][]byte, silent int) {
+func askAll(ctx context.Context, timeout time.Duration, members func(context.Context) []string,
+	call func(context.Context, string) ([]byte, error)) (answers [][]byte, silent int) {
 	names := members(ctx)
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	all := make([][]byte, len(names))
 	var wg sync.WaitGroup

@@ -49,7 +49,8 @@ func TestAskAll(t *testing.T) {
 			}
 			return []string{"b", "c", "d"}
 		}
-		answers, silent := askAll(t.Context(), members, func(ctx context.Context, name string) ([]byte, error) {
+		answers, silent := askAll(t.Context(), askTimeout, members, func(ctx context.Context, name string) (
+			[]byte, error) {
 			if name == "c" { // Member c hangs.
 				<-ctx.Done()
 			}

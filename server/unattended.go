@@ -51,7 +51,7 @@ func (u autoUnsealNode) Sealed() bool { return u.catalog.Sealed() }
 // members. The result known is true if a majority responded, because any majority includes a node that was up then.
 func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 	var responded sync.Map
-	told, silent := askAll(ctx, u.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
+	told, silent := askAll(ctx, askTimeout, u.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
 		answer, err := u.transport.Call(ctx, name, methodOperatorSeal, nil)
 		if err == nil {
 			responded.Store(name, true)

@@ -101,11 +101,24 @@ type (
 		// learns of the rekey.
 		Missed []string `json:"missed,omitempty"`
 
+		// AutoUnsealKept is the list of auto-unseal keys that were registered again, and work with the new shares.
+		AutoUnsealKept []string `json:"auto_unseal_kept,omitempty"`
+		// AutoUnsealUnused is the list of auto-unseal keys that were dropped, because no node is configured with them.
+		AutoUnsealUnused []string `json:"auto_unseal_unused,omitempty"`
 		// AutoUnsealEnded is the list of auto-unseal keys that stopped working because of the rekey. Each must be added
 		// again.
 		AutoUnsealEnded []string `json:"auto_unseal_ended,omitempty"`
+		// the nodes that may use one of the ended keys, as far as they are known
+		AutoUnsealFailures []AutoUnsealFailure `json:"auto_unseal_failures,omitempty"`
 
 		// Unmerged is the list of sites whose changes from before a failover are not merged. That takes the old shares.
 		Unmerged []string `json:"unmerged,omitempty"`
+	}
+
+	// AutoUnsealFailure says why a rekey could not register a node's auto-unseal key again.
+	AutoUnsealFailure struct {
+		Node    string `json:"node"`
+		APIAddr string `json:"api_addr"`
+		Reason  string `json:"reason"`
 	}
 )

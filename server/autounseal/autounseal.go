@@ -176,8 +176,8 @@ func (u *Unsealer) check(ctx context.Context) {
 }
 
 var errNoWrapper = errors.New("the cluster has no key for this provider; 'lockstep operator auto-unseal add' creates " +
-	"one. An existing auto-unseal key stops working after you replace the key shares, the cluster's data (as in a " +
-	"restore) or the provider's key")
+	"one. An existing auto-unseal key stops working after you discard the keyring, or replace the cluster's data " +
+	"(as in a restore) or the provider's key")
 
 var errCycle = errors.New("the cluster that holds the auto-unseal key is itself unsealed by this cluster: if both " +
 	"are down, only key shares can unseal them")

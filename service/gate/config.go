@@ -56,8 +56,8 @@ type Cluster interface {
 	// contact, and all former members. The time is math.MaxInt64 if there is no limit.
 	Absent(ctx context.Context, v *catalog.View) (members, former map[string]int64)
 	// Ask sends a question to the other members, which handle it with Gate.Answer. It returns the responses that
-	// arrived within a second, and the number of members that did not respond.
-	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)
+	// arrived within the timeout, and the number of members that did not respond.
+	Ask(ctx context.Context, timeout time.Duration, question []byte) (answers [][]byte, silent int)
 }
 
 // Approve is Request.UseApproval of the request that asks for an action.

@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -21,6 +22,8 @@ const (
 // parameters}, where the number N identifies the kind of question.
 const schemaField = 0
 
+const askTimeout = time.Second // how long a member may take to respond
+
 // questionHandler handles one kind of question from other members.
 type questionHandler func(ctx context.Context, s *Gate, v *catalog.View, question cbor.RawMessage) (any, error)
 
@@ -39,11 +42,17 @@ func NewQuestionHandler[Q any](answer func(context.Context, *Gate, *catalog.View
 // identifies the kind of question; see Table.QuestionHandlers. The result silent counts the members whose response was
 // missing, unreadable or rejected by that function. Such members do not fail the call.
 func AskMembers[A any](r *Request, number uint64, question any, take func(A) bool) (silent int, err error) {
+	return AskMembersWithin(r, askTimeout, number, question, take)
+}
+
+// AskMembersWithin is AskMembers for a question that takes the members longer than a second.
+func AskMembersWithin[A any](r *Request, timeout time.Duration, number uint64, question any, take func(A) bool) (
+	silent int, err error) {
 	sealed, err := sealMessage(r.View, questionPurpose, nil, map[uint64]any{schemaField: 1, number: question})
 	if err != nil {
 		return 0, err
 	}
-	answers, silent := r.Cluster.Ask(r.Ctx, sealed)
+	answers, silent := r.Cluster.Ask(r.Ctx, timeout, sealed)
 	for _, a := range answers {
 		var answer A
 		err := openMessage(r.View, answerPurpose, sealed, a, &answer)

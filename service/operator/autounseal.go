@@ -14,8 +14,7 @@ import (
 )
 
 // bindAutoUnsealHandlers registers the auto-unseal operations. The auto-unseal keys are stored in the seal
-// configuration and are covered by its MAC. A rekey replaces the whole configuration, and so removes all auto-unseal
-// keys.
+// configuration and are covered by its MAC. A rekey replaces the whole configuration; see keepAutoUnseal.
 func (c controls) bindAutoUnsealHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAutoUnseal] = gate.Read(nil, getAutoUnseal)
 	all[kms.OpAddAutoUnseal] = gate.Write(nil, c.addAutoUnseal, replayAutoUnseal, gate.Fresh,

@@ -96,11 +96,13 @@ func TestAutoUnseal(t *testing.T) {
 	}
 }
 
-// A rekey invalidates the auto-unseal keys, and reports that it did.
-func TestRekeyEndsAutoUnseal(t *testing.T) {
+// A rekey that discards the keyring invalidates the auto-unseal keys, and reports that it did.
+func TestDiscardEndsAutoUnseal(t *testing.T) {
 	p := withKeyFile(t)
-	w := newWorld(t, servicetest.Options{Provider: p})
-	w.TakeLevel()
+	w := newWorld(t, servicetest.Options{Provider: p, ProviderSetting: "file:/key"})
+	for w.State().Level() < fsm.NewestLevel {
+		w.TakeLevel()
+	}
 	add := func(shares ...kms.SensitiveString) error {
 		_, err := w.Do(w.Root, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: shares})
 		return err
@@ -109,7 +111,7 @@ func TestRekeyEndsAutoUnseal(t *testing.T) {
 	answer, err := w.Do(w.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: []kms.SensitiveString{w.KeyShare()}})
 	servicetest.Want(t, "rekey", err, "")
 	made := answer.(*ceremony.RekeyAnswer)
-	answer, err = w.Do(w.Root, kms.OpRekeyFinish, &ceremony.KeySharesRequest{KeyShares: made.Shares})
+	answer, err = w.Do(w.Root, kms.OpRekeyFinish, discardWith(made))
 	servicetest.Want(t, "finish", err, "")
 	if ended := answer.(*ceremony.RekeyFinishAnswer).AutoUnsealEnded; len(ended) != 1 || !strings.HasPrefix(ended[0], "file:") {
 		t.Errorf("%q ended", ended)

@@ -30,6 +30,7 @@ func Bind(t *gate.Table, cluster Cluster, parts *Parts) {
 	c.bindAutoUnsealHandlers(t.Handlers)
 	c.eventHandlers(t.Handlers)
 	t.QuestionHandlers[questionKeys] = gate.NewQuestionHandler(handleKeysQuestion)
+	t.QuestionHandlers[questionRewrap] = gate.NewQuestionHandler(c.handleRewrapQuestion)
 	t.QuestionHandlers[questionCopies] = gate.NewQuestionHandler(c.handleCopiesQuestion)
 	t.QuestionHandlers[questionStatus] = gate.NewQuestionHandler(c.handleStatusQuestion)
 	searches := peerSearches{gate.NewSearchTurns(), parts}

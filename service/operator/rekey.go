@@ -50,7 +50,7 @@ func (c controls) bindRekeyHandlers(all map[*kms.Operation]*gate.Handler) {
 		}))
 	all[kms.OpRekeyStatus] = gate.Read(nil, c.rekeyStatus)
 	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(proveSharesAudit))
-	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayedRekeyRecord, finishedRekeyAnswer),
+	all[kms.OpRekeyFinish] = gate.Write(nil, c.finishRekey, gate.Replay(replayedRekeyRecord, finishedRekeyAnswer),
 		gate.Fresh, gate.AuditResponse(finishRekeyAudit))
 	all[kms.OpRekeyCancel] = gate.Write(nil, c.cancelRekey, replayCancel, gate.Fresh, gate.AuditResponse(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
@@ -380,7 +380,7 @@ func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64,
 }
 
 // finishRekey replaces the current seal configuration with the pending one.
-func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, error) {
+func (p *Parts) finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, error) {
 	pending, next, err := pendingRekey(r)
 	if q.DiscardOldKeyring && kms.CodeOf(err) == kms.CodeNotFound {
 		return nil, kms.Errorf(kms.CodeNotFound, "No rekey is in progress, so this request has discarded nothing and "+
@@ -418,18 +418,29 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	if err != nil {
 		return nil, err
 	}
-	pending.AutoUnseal = autoUnsealKeyNames(present)
-	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), &ceremony.RekeyFinishAnswer{RekeyID: pending.ID,
+	pending.AutoUnseal = nil
+	for _, w := range present.Wrappers {
+		if w.Epoch == r.View.RestoreEpoch() { // The others stopped working at a restore.
+			pending.AutoUnseal = append(pending.AutoUnseal, w.Name)
+		}
+	}
+	answer := &ceremony.RekeyFinishAnswer{RekeyID: pending.ID,
 		Threshold: int(next.Threshold), Shares: int(next.Shares), Missing: unprovenShares(pending, next),
 		Missed:          given.unreachable,
 		Unmerged:        unmergedSites(r),
-		AutoUnsealEnded: pending.AutoUnseal})
+		AutoUnsealEnded: pending.AutoUnseal}
+	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), answer)
 	if err != nil {
 		return nil, err
 	}
 	c.Writes = append(c.Writes, r.View.PutSealConfig(pending.Config))
 	if q.DiscardOldKeyring {
 		c.Writes = append(c.Writes, r.View.PutDiscard(fsm.Discard{Term: r.View.Term() + 1}))
+	} else if len(pending.AutoUnseal) > 0 { // After a leak, the operator decides which provider keys are still safe.
+		c.AnswerAfter = func() any {
+			p.keepAutoUnseal(r, present, next, answer)
+			return answer
+		}
 	}
 	return c, nil
 }
@@ -442,6 +453,7 @@ func finishedRekeyAnswer(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinis
 	if present, err := r.View.SealConfig(); err == nil {
 		answer.Threshold, answer.Shares, answer.Missing = int(present.Threshold), int(present.Shares),
 			unprovenShares(ended, present)
+		answer.AutoUnsealKept, answer.AutoUnsealEnded = splitByRegistered(ended.AutoUnseal, present)
 	}
 	return answer
 }

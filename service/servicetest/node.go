@@ -2,6 +2,7 @@ package servicetest
 
 import (
 	"context"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -252,7 +253,7 @@ func (m fakeCluster) Copies() ceremony.Copies {
 }
 
 // Ask implements gate.Cluster.
-func (m fakeCluster) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
+func (m fakeCluster) Ask(ctx context.Context, _ time.Duration, question []byte) (answers [][]byte, silent int) {
 	f := m.currentFaults()
 	if f.BeforeAsk != nil {
 		f.BeforeAsk()

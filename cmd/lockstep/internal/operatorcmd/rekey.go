@@ -185,15 +185,18 @@ shares. Enter them in the same way as for 'lockstep operator rekey'. Unsealed no
 unreachable during the change seals itself after it reconnects. On a terminal, the command asks for confirmation if a
 holder has not run 'lockstep operator rekey prove'.
 
+The command then registers the auto-unseal keys again, where nodes are still configured with them. If that fails, the
+new shares are active anyway: the command exits with status 1, and prints the 'auto-unseal add' to run.
+
 The old shares can always decrypt older backups and copies of data directories. Keep the old shares for as long as you
 keep those backups and copies. If any nodes missed a failover, also keep the old shares until you have merged the data
 from those nodes. Then destroy the old shares.
 
 Use --discard-old-keyring after a leak. To make deleted keys unrecoverable, follow it with an ordinary rekey
-(docs/operations/backups.md). The flag ends every session and token at once, including your own. The cluster then
-re-encrypts its records, drops the old keyring, and rewrites each node's snapshots and log. Backups wait for up to
-an hour until the old keyring is dropped. 'lockstep operator rekey status' shows the progress. Without the flag,
-sessions stay valid, and the new shares also decrypt the old keyring for up to a week.`,
+(docs/operations/backups.md). The flag turns auto-unseal off, and ends every session and token at once, including your
+own. The cluster then re-encrypts its records, drops the old keyring, and rewrites each node's snapshots and log.
+Backups wait for up to an hour until the old keyring is dropped. 'lockstep operator rekey status' shows the progress.
+Without the flag, sessions stay valid, and the new shares also decrypt the old keyring for up to a week.`,
 		Example: `  lockstep operator rekey finish
   lockstep operator rekey finish --discard-old-keyring < new-shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -229,13 +232,25 @@ sessions stay valid, and the new shares also decrypt the old keyring for up to a
 					return err
 				}
 			}
-			return cli.Call(cmd.Context(), a.App, c, (*client.Client).RekeyFinish, q, func(w io.Writer, answer *ceremony.RekeyFinishAnswer) {
+			var finished *ceremony.RekeyFinishAnswer // -o json does not call the function that prints.
+			call := func(c *client.Client, ctx context.Context, q *ceremony.KeySharesRequest, opts ...client.Option) (
+				_ *ceremony.RekeyFinishAnswer, err error) {
+				finished, err = c.RekeyFinish(ctx, q, opts...)
+				return finished, err
+			}
+			err = cli.Call(cmd.Context(), a.App, c, call, q, func(w io.Writer, answer *ceremony.RekeyFinishAnswer) {
 				cli.Row(w, "UNSEAL", anyShares(answer.Threshold, answer.Shares)+" of the rekey "+answer.RekeyID)
 				if len(answer.Missing) > 0 {
 					cli.Row(w, "NOT PROVEN", keyshares.FormatNumbers(answer.Missing))
 				}
 				if len(answer.Missed) > 0 {
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
+				}
+				for _, key := range answer.AutoUnsealKept {
+					cli.Row(w, "AUTO-UNSEAL", key+" is registered again")
+				}
+				for _, key := range answer.AutoUnsealUnused {
+					cli.Row(w, "AUTO-UNSEAL", key+" is removed: no node uses it")
 				}
 				fmt.Fprint(w, "\nKeep the old shares for as long as you keep backups from before this rekey.\n"+
 					"The new shares cannot decrypt them. Unless 'lockstep status' shows a new backup\n"+
@@ -249,17 +264,41 @@ sessions stay valid, and the new shares also decrypt the old keyring for up to a
 						"the unmerged data.\n  %s\n", cli.Cell(sitename.Or(site, "data from before a rejoin")),
 						cli.Cell(sitename.Rejoin(site)))
 				}
-				if len(answer.AutoUnsealEnded) > 0 {
+				if discard && len(answer.AutoUnsealEnded) > 0 {
 					fmt.Fprint(w, "\nAuto-unseal is now off. To enable it with the new shares, run "+
 						"'lockstep operator auto-unseal add'.\n")
 				}
 			})
+			if finished == nil || discard {
+				return err
+			}
+			return errors.Join(err, a.checkAutoUnsealKept(finished))
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&discard, "discard-old-keyring", false,
 		"end all sessions and tokens, and remove the old keyring from every node")
 	return g.AddFlags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
+}
+
+// checkAutoUnsealKept prints the remedy and returns an error, if a finished rekey has left nodes without auto-unseal.
+func (a commands) checkAutoUnsealKept(answer *ceremony.RekeyFinishAnswer) error {
+	if len(answer.AutoUnsealEnded) == 0 {
+		return nil
+	}
+
+	fmt.Fprintln(a.Err)
+	for _, f := range answer.AutoUnsealFailures {
+		a.Say("Auto-unseal could not be set up again on " + f.Node + ": " + f.Reason + ". Once the node is unsealed " +
+			"and its provider works, run this with the new shares:")
+		fmt.Fprintln(a.Err, "  lockstep operator auto-unseal add --addr", cli.Cell(f.APIAddr))
+	}
+	if len(answer.AutoUnsealFailures) == 0 {
+		a.Say("Run 'lockstep operator auto-unseal add' with the new shares. Repeat it with --addr for each node " +
+			"whose provider has a different key.")
+	}
+	return errors.New("the new shares are active, but auto-unseal is off for " +
+		strings.Join(answer.AutoUnsealEnded, ", "))
 }
 
 // confirmFinish asks the user whether to finish a rekey that ends all sessions, or whose holders have not all confirmed
