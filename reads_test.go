@@ -12,7 +12,7 @@ import (
 // A path can name /dev/zero, or a disk image by mistake, so the product reads nothing whole without a limit.
 func TestReadsAreBounded(t *testing.T) {
 	readsWhole := regexp.MustCompile(`\b(os\.ReadFile|io\.ReadAll|tls\.LoadX509KeyPair)\b`)
-	isBounded := regexp.MustCompile(`io\.ReadAll\(io\.LimitReader\(`)
+	isBounded := regexp.MustCompile(`io\.ReadAll\((io\.LimitReader|http\.MaxBytesReader)\(`)
 	readKernelFiles := []string{"cmd/lockstep/internal/volumecmd/device.go", "internal/platform/platform_linux.go"}
 
 	for pkg := range importGraph(t) {

@@ -146,13 +146,15 @@ func TestDoctorAdvisesTheFailoverFromTheIntactNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := start(t)
-			intact, forgetful, gone := c.Leader(), c.Followers()[0], c.Followers()[1]
+			forgetful, intact, gone := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 			key := createKey(t, intact.Client(), "newest")
 			gone.Stop()
 			forgetful.Stop()
+			intact.Stop() // After a start, it has applied as little as the node without a log.
 			c.EndInvariants()
 			check(t, os.Remove(logFile(forgetful)))
 			forgetful.Start()
+			intact.Start()
 
 			advice := "fail over to the intact data of " + intact.Name + ": 'lockstep operator failover --unseal'"
 			c.Eventually(20*time.Second, "the advice", func(ctx context.Context) error {

@@ -146,7 +146,8 @@ func failoverAdvice(intact []string, hasSite bool) string {
 		command = "'lockstep operator site failover SITE --unseal'"
 	}
 	return fmt.Sprintf(". If the missing nodes will not return, make sure that they stay off, and fail over to the "+
-		"intact data of %s: %s", strings.Join(slices.Sorted(slices.Values(intact)), ", "), command)
+		"intact data of %s: %s. Keep the missing nodes' disks, which may have later changes",
+		strings.Join(slices.Sorted(slices.Values(intact)), ", "), command)
 }
 
 // formOrJoin forms a new cluster or joins an existing cluster. It is for a node that has no state.

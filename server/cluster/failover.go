@@ -330,6 +330,7 @@ func (n *Node) enterPledged(epoch uint64) (bool, error) {
 	entered, err := n.id.cfg.Dir.EnterPledged(epoch)
 	if entered {
 		n.noteFailoverStep()
+		n.raft.ForgetApplied()
 		n.transport.Reconnect()
 		n.log.Warn("this node takes part in a failover", "epoch", epoch)
 		n.emit(Event{Name: EventFailover})

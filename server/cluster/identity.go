@@ -39,6 +39,7 @@ type Identity struct {
 	cfg           IdentityConfig
 	stateIsRecent atomic.Pointer[func() bool] // reports whether this node's state is recent; nil before Open
 	addrHint      atomic.Pointer[func(name string) (addr string, ok bool)]
+	greetedFrom   sync.Map // by name: the peer address that a node announced while this node's state was stale
 
 	keyHash      atomic.Pointer[[32]byte] // key hash of the certificate that this node presents
 	needsRecheck atomic.Bool              // set when Check admitted a peer because this node's state was stale
@@ -106,8 +107,9 @@ func (i *Identity) Check(p transport.Peer) error {
 	if err := i.checkPeerLevel(p.Name, p.Version, p.FeatureLevel); err != nil {
 		return err
 	}
-	if fresh := i.stateIsRecent.Load(); fresh == nil || !(*fresh)() {
+	if i.isStale() {
 		i.needsRecheck.Store(true)
+		i.greetedFrom.Store(p.Name, p.PeerAddr)
 		return nil
 	}
 	if p.Dialed && i.removals.has(p.NodeID) {
@@ -116,9 +118,14 @@ func (i *Identity) Check(p transport.Peer) error {
 	return membership.CheckPeer(i.cfg.FSM.View(), p)
 }
 
-// Resolve returns host:port of the node called name. The address can come from the node's record, the configuration, or
-// the function set by Hint. These may disagree, for example after the node has moved. In that case successive calls
-// cycle through the addresses.
+func (i *Identity) isStale() bool {
+	recent := i.stateIsRecent.Load()
+	return recent == nil || !(*recent)()
+}
+
+// Resolve returns host:port of the node called name. The address can come from the node's record, its greeting, the
+// configuration, or the function set by Hint. These may disagree, for example after the node has moved. In that case
+// successive calls cycle through the addresses.
 func (i *Identity) Resolve(name string) (string, error) {
 	known := i.addresses(name)
 	if len(known) == 0 {
@@ -149,6 +156,10 @@ func (i *Identity) addresses(name string) (known []string) {
 		if p.Name == name {
 			add(p.Addr)
 		}
+	}
+	// A node gets no entries before it has called the leader, whose record it may lack.
+	if addr, ok := i.greetedFrom.Load(name); ok && i.isStale() {
+		add(addr.(string))
 	}
 	return known
 }

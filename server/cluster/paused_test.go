@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 )
 
@@ -197,6 +198,58 @@ func TestFailoverFreesAForgetfulNode(t *testing.T) {
 		c.writeEverywhere("after the failover")
 		c.waitSure("node2")
 		c.until("node2 votes", func() bool { return slices.Contains(intact.r.voterIDs(), c.nodes["node2"].r.nodeID) })
+	})
+}
+
+// The survivor has heard of writes that only the gone node and the lost log had.
+func TestFailoverFromAShorterLogFreesAForgetfulNode(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, 3, func(c *simCluster) {
+		c.run()
+		leader := c.settled()
+		intact, forgetful := c.others(leader)[0], c.others(leader)[1]
+		c.until("the newest level", func() bool { return intact.opened.f.View().Level() == FeatureLevel })
+		c.network.Set(leader.name, intact.name, simnet.Link{Cut: true})
+		for i := range 30 {
+			leader.put(fmt.Sprint("lost ", i))
+		}
+		time.Sleep(2 * simReportDelay)
+		c.kill(leader.name)
+		c.loseLog(forgetful.name)
+		c.heal()
+		c.run(forgetful.name)
+		c.mustNotElect(electionTime, "the leader was gone")
+
+		a, err := intact.r.Failover(context.Background(), &FailoverRequest{}, func([]byte) error { return nil })
+		if err != nil || a.HeardIndex <= a.LastIndex {
+			c.t.Fatalf("got %+v, %v, want a failover from a log that is known to be short", a, err)
+		}
+		c.waitSure(forgetful.name)
+		for end := time.Now().Add(electionTime); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			if doubt := forgetful.r.raft.Doubt(); doubt != consensus.NoDoubt {
+				c.t.Fatalf("got %q again, want the node to keep its vote", doubt)
+			}
+		}
+		c.writeEverywhere("after the failover")
+	})
+}
+
+func TestReturningNodeFindsALeaderThatItDoesNotKnow(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, 3, func(c *simCluster) {
+		c.run()
+		c.settled()
+		c.writeEverywhere("before")
+		returning := c.nodes["node3"]
+		c.kill(returning.name)
+		c.writeEverywhere("missed")
+
+		// Its state is empty until it hears a leader, so only its configuration could name an address.
+		returning.peers = slices.DeleteFunc(slices.Clone(returning.peers), func(p Peer) bool {
+			return p.Name != returning.name
+		})
+		c.run()
+		c.writeEverywhere("after")
 	})
 }
 

@@ -73,7 +73,7 @@ func (n *Node) Status() Status {
 }
 
 // revertedLeaderAdvice is for a majority that elected a leader before it learned that it has lost data. No quorum can
-// confirm that leader, yet its heartbeats hold off a failover.
+// confirm that leader, but a quarantined node's responses can keep it in office, which holds off a failover.
 const revertedLeaderAdvice = "If most voters were put back and writes keep failing, restart them with their " +
 	"directories, and run 'lockstep operator failover --unseal'"
 

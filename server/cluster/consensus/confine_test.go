@@ -95,6 +95,7 @@ func TestEveryWayIsConfined(t *testing.T) {
 				n.cfg.Boot, n.incoming = platform.BootClock, make(chan raft.RPC)
 				n.progress = &progressStore{}
 				n.checkedBy.Store(raft.ServerAddress(""), true) // The request names no leader.
+				n.firstReportsDone = n.running
 				close(n.running)
 				return newRaftTransport(n, plain, nil)
 			}

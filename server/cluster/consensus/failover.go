@@ -34,6 +34,17 @@ func (n *Node) Position() Position {
 	return p
 }
 
+// ForgetApplied drops what the other nodes have reported as applied. A failover may go on from a shorter log, and a node
+// that had lost its own would then seem forgetful again each time that it has caught up.
+func (n *Node) ForgetApplied() {
+	n.progress.mu.Lock()
+	defer n.progress.mu.Unlock()
+	for i := range n.progress.m.Others {
+		n.progress.m.Others[i].Applied = 0
+	}
+	n.progress.dirty = true
+}
+
 // FollowerHeard returns the time, by Config.Boot, at which a node last responded to a heartbeat of this node. It
 // returns 0 if it never did.
 func (n *Node) FollowerHeard(id string) time.Duration {

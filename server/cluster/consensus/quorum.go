@@ -19,13 +19,14 @@ import (
 // must not count toward the quorum of the named leader.
 func (n *Node) SeenTerm(leader string) (uint64, error) {
 	_, checked := n.checkedBy.Load(raft.ServerAddress(leader)) // first, because the check may raise a doubt
+	checked = checked && n.checkFirstReportsDone() == nil
 	doubt, confirmedTerm := n.progress.standing()
 	term, surveyed := n.CurrentTerm(), n.voterSurvey.Load()
 	switch {
 	case doubt == NoDoubt && checked:
 		return term, nil
 	case doubt == NoDoubt:
-		return 0, rpc.Errorf(rpc.KindNoQuorum, "node %s has not yet checked its data with the leader", n.cfg.Name)
+		return 0, rpc.Errorf(rpc.KindNoQuorum, "node %s has not yet checked its data with the others", n.cfg.Name)
 	case confirmedTerm != 0:
 		return max(term, confirmedTerm), nil
 	case doubt == DoubtCopied && surveyed != nil:

@@ -134,6 +134,7 @@ func (f *failoverCommand) probe(ctx context.Context, addrs []string) ([]probedNo
 	nodes = slices.DeleteFunc(nodes, func(n probedNode) bool { return n.HealthAnswer == nil })
 	slices.SortFunc(nodes, func(a, b probedNode) int {
 		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(b.AppliedIndex, a.AppliedIndex),
+			cmp.Compare(b.Members, a.Members), // A node that has lost its whole state knows no members, nor the shares.
 			strings.Compare(a.Name, b.Name))
 	})
 	if len(nodes) == 0 {
