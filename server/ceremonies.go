@@ -173,6 +173,7 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.Stage
 // RestoreFirst implements sys.Node.
 func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
 	rec := n.newCallRecord(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
+	rec.ReadOnly = q.Drill
 	answer, err := n.restoreFirst(ctx, who, q, n.intend(rec))
 	if err == nil {
 		rec.Response = operator.RestoreAuditFields(answer)

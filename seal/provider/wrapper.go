@@ -51,6 +51,8 @@ func Rewrap(ctx context.Context, p Provider, b *seal.Barrier, old seal.Config) (
 		return seal.Wrapper{}, err
 	}
 	defer key.Wipe()
+
+	w.Made = old.Wrappers[i].Made // A rejoin goes by this date to find a removal in the other history.
 	return w, b.ProveWrapper(old, old.Wrappers[i], key)
 }
 

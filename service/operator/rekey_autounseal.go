@@ -128,7 +128,7 @@ func addRewrapped(r *gate.Request, next seal.Config, answers map[string]rewrapAn
 		if a.Wrapper == nil || slices.Contains(autoUnsealKeyNames(present), a.Wrapper.Name) {
 			continue
 		}
-		a.Wrapper.Made, a.Wrapper.Epoch = r.LogNow(), r.View.RestoreEpoch()
+		a.Wrapper.Epoch = r.View.RestoreEpoch()
 		present.Wrappers = append(present.Wrappers, *a.Wrapper)
 		added = append(added, a.Wrapper.Name)
 	}
