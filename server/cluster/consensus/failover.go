@@ -34,8 +34,8 @@ func (n *Node) Position() Position {
 	return p
 }
 
-// ForgetApplied drops what the other nodes have reported as applied. A failover may go on from a shorter log, and a node
-// that had lost its own would then seem forgetful again each time that it has caught up.
+// ForgetApplied drops what the other nodes have reported as applied. A failover may go on from a shorter log, and a
+// node that had lost its own would then seem forgetful again each time that it has caught up.
 func (n *Node) ForgetApplied() {
 	n.progress.mu.Lock()
 	defer n.progress.mu.Unlock()
