@@ -60,8 +60,11 @@ func (q *syncRequest) report(m *sinkQueue, err error) {
 	}
 }
 
-// awaitSyncs waits for requests whose batches are settled, for at most the timeout.
-func (l *Log) awaitSyncs(all ...*syncRequest) error {
+// ErrSealing is the cause of an error if the node was sealed during the wait for a sync; see Record.Sealing.
+var ErrSealing = errors.New("the node is being sealed")
+
+// awaitSyncs waits for requests whose batches are settled, for at most the timeout, and until sealing is closed.
+func (l *Log) awaitSyncs(sealing <-chan struct{}, all ...*syncRequest) error {
 	late := time.NewTimer(l.options.Timeout)
 	defer late.Stop()
 	for _, q := range all {
@@ -72,6 +75,8 @@ func (l *Log) awaitSyncs(all ...*syncRequest) error {
 			}
 		case <-late.C:
 			return ErrHung
+		case <-sealing:
+			return ErrSealing
 		}
 	}
 	return nil

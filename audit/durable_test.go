@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -180,9 +181,55 @@ func TestChangesSurviveRotation(t *testing.T) {
 	}
 	all.Wait()
 
-	event := record("Change")
+	event, before := record("Change"), d.syncs()
 	must(t, l.Intend(nil, event))
 	must(t, os.Rename(path, path+".1"), l.Conclude(event))
+	if d.syncs() == before {
+		t.Error("a change was acknowledged without a sync")
+	}
+}
+
+// dirDisk is a disk on which syncing a directory fails.
+type dirDisk struct {
+	disk
+	err error
+}
+
+func (d *dirDisk) syncDir(string) error { return d.err }
+
+func TestOnlyADiskErrorOfTheDirectoryStopsChanges(t *testing.T) {
+	for cause, stops := range map[error]bool{syscall.EACCES: false, syscall.EINVAL: false, syscall.EIO: true} {
+		s, _ := openSink(t, nil, FileOptions{files: &dirDisk{err: cause}})
+		l, err := New(Options{Sinks: []Sink{s}, Node: "node-a", RequireFile: true})
+		must(t, err)
+		if _, err := change(l); (err != nil) != stops {
+			t.Errorf("%v: got %v, want an error: %t", cause, err, stops)
+		}
+		l.Close()
+	}
+}
+
+func TestSealingEndsTheWaitForASync(t *testing.T) {
+	for name, run := range map[string]func(*Log, *Record) error{
+		"a call": func(l *Log, e *Record) error { return errors.Join(l.Intend(nil, e), l.Conclude(e)) },
+		"background work": func(l *Log, e *Record) error {
+			return l.Change(nil, []*Record{e}, func() (bool, error) { return true, nil })
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &disk{stuck: make(chan struct{})}
+			l, _ := durableLog(t, FileOptions{}, d)
+			defer close(d.stuck)
+			sealing := make(chan struct{})
+			time.AfterFunc(time.Millisecond, func() { close(sealing) })
+
+			event, began := record("Change"), time.Now()
+			event.Sealing = sealing
+			if err := run(l, event); !errors.Is(err, ErrSealing) || time.Since(began) > time.Millisecond {
+				t.Errorf("%s: got %v after %v, want ErrSealing at once", name, err, time.Since(began))
+			}
+		})
+	}
 }
 
 func TestWhatDoesNotWaitForASync(t *testing.T) {

@@ -64,7 +64,7 @@ func (l *Log) Intend(transaction []byte, events ...*Record) error {
 	}
 	syncs, err := l.appendAll(intents, l.options.RequireFile && !events[0].NoSync)
 	if len(syncs) > 0 && l.SyncFailure() != nil {
-		err = l.syncFirst(syncs)
+		err = l.syncFirst(events[0].Sealing, syncs)
 	}
 
 	l.running.mu.Lock()
@@ -82,8 +82,8 @@ func (l *Log) Intend(transaction []byte, events ...*Record) error {
 	return err
 }
 
-func (l *Log) syncFirst(syncs []*syncRequest) error {
-	err := l.awaitSyncs(syncs...)
+func (l *Log) syncFirst(sealing <-chan struct{}, syncs []*syncRequest) error {
+	err := l.awaitSyncs(sealing, syncs...)
 	if err == nil {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (l *Log) Conclude(event *Record) error {
 	if err != nil {
 		return err
 	}
-	if err := l.awaitSyncs(syncs...); err != nil {
+	if err := l.awaitSyncs(event.Sealing, syncs...); err != nil {
 		return kms.Errorf(kms.CodeAuditBlocked, "The change was made, but the node cannot sync its audit record to "+
 			"disk, so the response is withheld.").RetryIn(time.Second).WithCause(err)
 	}
@@ -167,14 +167,16 @@ func (l *Log) Change(transaction []byte, events []*Record, propose func() (appli
 		return nil
 	}
 	var syncs []*syncRequest
+	var sealing <-chan struct{}
 	for _, e := range events {
+		sealing = e.Sealing
 		if !applied {
 			e.ErrorCode, e.ErrorMessage = string(kms.CodeOutcomeUnknown), kms.AsError(err).Message
 		}
 		syncs, _ = l.conclude(e) // The intent stands in for it until it is written. All events have the same syncs.
 	}
-	if err := l.awaitSyncs(syncs...); err != nil {
-		return kms.Errorf(kms.CodeOutcomeUnknown, "A change was made, but the node cannot sync its audit record to "+
+	if err := l.awaitSyncs(sealing, syncs...); err != nil {
+		return kms.Errorf(kms.CodeOutcomeUnknown, "A change was made, but the node could not sync its audit record to "+
 			"disk. Retry on another node.").WithCause(err)
 	}
 	return nil

@@ -390,7 +390,7 @@ func (l *Log) SignHead() (chain.Head, bool, error) {
 		return chain.Head{}, false, nil
 	}
 	// The record was written, so this failure does not block the log.
-	if err := l.awaitSyncs(synced); err != nil {
+	if err := l.awaitSyncs(nil, synced); err != nil {
 		return chain.Head{}, false, err
 	}
 	return *g.signedHead, true, nil

@@ -58,6 +58,8 @@ type Record struct {
 	Claim        Claim  // additionalEventData.claimedIdentity
 
 	NoSync bool // not rendered: the event's response does not wait for the disk; see Log.Intend and Log.Conclude
+	// Sealing is not rendered. Closing it ends the wait for the disk, which would delay the wiping of keys.
+	Sealing <-chan struct{}
 
 	Size int // bytes of the line, without its chain link; set by Log.Append, and 0 if the record was only counted
 }

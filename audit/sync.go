@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
 // syncer is a Sink that can make accepted records survive a power failure.
@@ -119,8 +120,8 @@ func (s *FileSink) syncWritten() {
 	if !s.newName.Swap(false) {
 		return
 	}
-	err := s.options.files.syncDir(filepath.Dir(s.path))
-	if err != nil && !errors.Is(err, syscall.EINVAL) { // Some file systems have no sync for directories.
+	// Some file systems have no sync for directories, and a directory need not be readable.
+	if err := s.options.files.syncDir(filepath.Dir(s.path)); platform.DiskTrouble(err) {
 		s.newName.Store(true)
 		s.markSyncFailed(err)
 	}

@@ -153,6 +153,7 @@ func (c *Catalog) sealWithin(limit time.Duration) {
 		return
 	}
 	s.closed.Store(true)
+	close(s.sealing)
 	c.session.Store(nil)
 	c.wake(errSealed())
 	c.cancel()

@@ -30,6 +30,7 @@ type session struct {
 	view      atomic.Pointer[View] // set before the session is published, never nil again
 
 	closed        atomic.Bool   // no new Pins are granted
+	sealing       chan struct{} // closed after closed is set
 	drainTimedOut atomic.Bool   // sealing stopped waiting for Pins, so no more responses may be sent
 	openPins      atomic.Int64  // number of open Pins
 	drained       chan struct{} // capacity 1; signalled when openPins reaches 0 after closed is set
@@ -60,7 +61,7 @@ const maxSigningKeys = 16384
 func newSession(b *seal.Barrier, partition string, log *slog.Logger) *session {
 	s := &session{barrier: b, partition: partition, log: log, drained: make(chan struct{}, 1),
 		handlesByRecord: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys),
-		began: time.Now()}
+		sealing: make(chan struct{}), began: time.Now()}
 	s.caches.followMemoryLimit()
 	return s
 }
@@ -101,6 +102,9 @@ func (p Pin) Sealing() error {
 	}
 	return nil
 }
+
+// Done returns a channel that is closed when sealing begins. The holder must then stop waiting for anything slow.
+func (p Pin) Done() <-chan struct{} { return p.session.sealing }
 
 // Unpin ends the Pin. It must be called exactly once.
 func (p Pin) Unpin() {

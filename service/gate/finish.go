@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -64,10 +65,14 @@ func (r *Request) checkStillValid() error {
 	}
 	err := r.pin.Err()
 	if err != nil && r.applied {
-		return kms.Errorf(kms.CodeOutcomeUnknown, "The change was made, but this node was sealed before it could "+
-			"respond. Retry on another node with the same idempotency key.")
+		return errSealedAfterChange()
 	}
 	return err
+}
+
+func errSealedAfterChange() error {
+	return kms.Errorf(kms.CodeOutcomeUnknown, "The change was made, but this node was sealed before it could "+
+		"respond. Retry on another node with the same idempotency key.")
 }
 
 // ErrApplied is a cause of a CodeAuditBlocked error when the change was applied even though it could not be audited.
@@ -81,7 +86,10 @@ func (r *Request) errAuditBlocked(err error) error {
 	if !r.applied {
 		return kms.AsError(err)
 	}
-	return kms.Errorf(kms.CodeAuditBlocked, "The change was made, but its audit record could not be written, so the "+
+	if errors.Is(err, audit.ErrSealing) {
+		return errSealedAfterChange()
+	}
+	return kms.Errorf(kms.CodeAuditBlocked, "The change was made, but its audit record could not be stored, so the "+
 		"response is withheld. When the audit log is writable again, retry with the same idempotency key to get "+
 		"the response.").
 		RetryIn(kms.AsError(err).RetryAfter).WithCause(fmt.Errorf("%w: %w", ErrApplied, err))

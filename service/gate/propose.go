@@ -34,6 +34,7 @@ func (r *Request) intend(transaction []byte, planned []audit.Pair) error {
 	call := r.callRecord()
 	call.Resources = slices.Clone(call.Resources) // A replay of the response resolves them again.
 	call.Response = planned
+	call.NoSync = r.Op == kms.OpStageSnapshot // A staged part changes nothing until a later call uses it.
 	events := []*audit.Record{&call}
 	if op := r.included.op; op != nil {
 		included := call
@@ -56,6 +57,9 @@ func (r *Request) proposeBackground(ctx context.Context, txn *fsm.Txn, c *Change
 	events := c.Audit
 	if len(events) == 0 && !audit.IsBookkeeping(c.Event) {
 		events = append(events, r.StateChanged(c))
+	}
+	for _, e := range events {
+		e.Sealing = r.sealing()
 	}
 	blocked := r.gate.Audit.Change(txn.ID[:], events, func() (bool, error) {
 		outcome, err = r.gate.Node.Propose(ctx, txn)

@@ -58,6 +58,7 @@ func (r *Request) callRecord() audit.Record {
 		Door:      r.Call.Door,
 		TraceID:   r.traceID.String(),
 		CutOff:    r.validUntil != 0 || r.IsCutOff(),
+		Sealing:   r.sealing(),
 	}
 	if len(r.parameters.pairs) > 0 {
 		rec.Parameters = r.parameters.pairs

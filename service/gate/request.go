@@ -143,6 +143,14 @@ func (r *Request) Release() {
 // CheckSealing returns CodeSealed once sealing has begun. From then on the view no longer changes.
 func (r *Request) CheckSealing() error { return r.pin.Sealing() }
 
+// sealing returns a channel that is closed when sealing begins to wait for this request, or nil if it never will.
+func (r *Request) sealing() <-chan struct{} {
+	if !r.isPinned {
+		return nil
+	}
+	return r.pin.Done()
+}
+
 // SetWebIdentity makes a web identity the caller, after the operation has verified its token. The audit record then
 // belongs to the principal's account.
 func (r *Request) SetWebIdentity(p *auth.Principal) {
