@@ -13,13 +13,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/objects"
 )
 
-// cancelRejectedFirst returns nil if no deletion is rejected. Otherwise its result makes the gate cancel them, and then
-// decide the request again. Each takes a transaction, because a key's record can fill half of one.
-func cancelRejectedFirst(r *gate.Request) error {
+// rejectedDeletions returns the deletions that an approver has rejected. They stay held while approvals are off.
+func rejectedDeletions(r *gate.Request) []catalog.Pending {
 	// Key shares are the way out of unreadable records. Keys and objects carry their own rejections.
 	p, _ := r.View.Approvers()
 	all, _ := r.View.Peek("a rejection outlasts approvals").PendingApprovals(cmp.Or(p, &kms.Approvers{}), r.LogNow())
-	rejected := slices.DeleteFunc(all, func(a catalog.Pending) bool { return a.RejectedBy == "" })
+	return slices.DeleteFunc(all, func(a catalog.Pending) bool { return a.RejectedBy == "" })
+}
+
+// cancelRejectedFirst returns nil if no deletion is rejected. Otherwise its result makes the gate cancel them, and then
+// decide the request again. Each takes a transaction, because a key's record can fill half of one.
+func cancelRejectedFirst(r *gate.Request) error {
+	rejected := rejectedDeletions(r)
 	if len(rejected) == 0 {
 		return nil
 	}

@@ -108,6 +108,9 @@ func TestARejectionOutlastsApprovals(t *testing.T) {
 
 	w.pass(8 * st.Day)
 	w.wantKey(key, true)
+	if all := w.root.Approvals(t); all.Enabled || len(all.Requests) != 1 || all.Requests[0].State != "rejected" {
+		t.Errorf("got %+v, want the rejected deletion, with approvals off", all)
+	}
 	w.disable()
 	w.alice.WantState(t, key, kms.StateDisabled)
 }

@@ -165,15 +165,15 @@ func configure(r *gate.Request, event string, p *kms.Approvers, given []kms.Sens
 func answer(r *gate.Request, p *kms.Approvers, requests []catalog.Pending) *ceremony.ApprovalsAnswer {
 	a := &ceremony.ApprovalsAnswer{Enabled: p != nil, ClusterID: r.View.ClusterID(), Epoch: r.View.Epoch(),
 		Approvers: []ceremony.Approver{}, Requests: []ceremony.PendingApproval{}}
+	for _, one := range requests {
+		a.Requests = append(a.Requests, entry(r.View, p, one))
+	}
 	if p == nil {
 		return a
 	}
 	a.Required = p.Required
 	for _, name := range slices.Sorted(maps.Keys(p.Keys)) {
 		a.Approvers = append(a.Approvers, ceremony.Approver{Name: name, PublicKey: p.Keys[name]})
-	}
-	for _, one := range requests {
-		a.Requests = append(a.Requests, entry(r.View, p, one))
 	}
 	return a
 }

@@ -119,6 +119,9 @@ func list(r *gate.Request, q *ceremony.ListApprovalsRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p == nil {
+		all = rejectedDeletions(r)
+	}
 	all = slices.DeleteFunc(all, func(a catalog.Pending) bool { return a.ID <= q.Marker })
 	a := answer(r, p, all[:min(len(all), pageSize)])
 	if len(all) > pageSize {

@@ -60,6 +60,10 @@ func (a commands) list() *cobra.Command {
 			} else {
 				fmt.Fprintln(w, approvalsOff+"\nTo turn them on, see 'lockstep approval enable --help'.")
 			}
+			if !all.Enabled && len(all.Requests) > 0 {
+				fmt.Fprintln(w, "\nThese rejected deletions stay held. 'lockstep approval disable' cancels them.")
+				printRequests(w, all)
+			}
 			if all.Exceptions != nil {
 				printExceptions(w, all.Exceptions)
 			}
