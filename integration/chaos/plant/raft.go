@@ -111,7 +111,7 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "forgetful-node-commits", Rules: append([]check.Rule{check.Durable}, forked...), edits: []edit{
 		off("quorum.go", "func (n *Node) mayFollow(leader raft.Server, term uint64) error {", "nil"),
 	}},
-	{Name: "unchecked-node-commits", Test: Test{inCluster, "TestPausedLeaderCommitsNothingWithAForgetfulNode"},
+	{Name: "unchecked-node-commits", Test: Test{inConsensus, "TestNodeFollowsOnlyALeaderThatItHasAsked"},
 		edits: []edit{in("quorum.go", "doubt == NoDoubt && checked", "doubt == NoDoubt && (BUG || checked)")}},
 	{Name: "copy-asks-former-voters", Test: Test{inCluster, "TestOldCopyAsksTheVotersThatItDoesNotKnow"},
 		edits: []edit{in("standing.go", "answer.Voters = n.Voters()", "if !BUG { OLD }")}},
