@@ -14,7 +14,7 @@ type Rekey struct {
 	Recipients []string `cbor:"6,keyasint,omitempty"` // the share holders
 	Encrypted  []string `cbor:"7,keyasint,omitempty"` // the shares, as age-encrypted files
 
-	// AutoUnseal names the auto-unseal keys that stopped working when the rekey finished.
+	// AutoUnseal names the auto-unseal keys that worked until the rekey finished.
 	AutoUnseal []string `cbor:"9,keyasint,omitempty"`
 
 	// Terms lists the keyring keys that earlier rekeys replaced or that this rekey will replace. The list is kept after

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -63,6 +65,8 @@ func TestRekeyKeepsAutoUnseal(t *testing.T) {
 			w.Must(t, w.Root, kms.OpAddAutoUnseal, add)
 			_, err := member.Do(w.Root, kms.OpAddAutoUnseal, add)
 			servicetest.Want(t, "add", err, "")
+			added := dateOf(t, w, first)
+			w.Advance(time.Minute)
 			made := (&rekeying{world: w}).begin(t, tc.sharesOnly)
 			if tc.before != nil {
 				tc.before(t, member, other)
@@ -78,9 +82,23 @@ func TestRekeyKeepsAutoUnseal(t *testing.T) {
 			if err := opensBy(t, w, own); err != nil {
 				t.Errorf("the first node's key does not unseal: %v", err)
 			}
+			if got := dateOf(t, w, first); got != added {
+				t.Errorf("the key was added at %v, but is now dated %v", added, got)
+			}
 			if err := opensBy(t, w, other); (err == nil) != (tc.ended == nil) {
 				t.Errorf("the second node's key: got %v, want it to unseal unless it ended", err)
 			}
 		})
 	}
+}
+
+// dateOf returns when an auto-unseal key was added.
+func dateOf(t *testing.T, w *world, name string) int64 {
+	t.Helper()
+	c, err := w.Catalog.View().SealConfig()
+	i := slices.IndexFunc(c.Wrappers, func(wrapper seal.Wrapper) bool { return wrapper.Name == name })
+	if err != nil || i < 0 || c.Wrappers[i].Made == 0 {
+		t.Fatalf("got %v, %+v, want the key %s with a date", err, c.Wrappers, name)
+	}
+	return c.Wrappers[i].Made
 }
