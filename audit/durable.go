@@ -68,15 +68,22 @@ func (l *Log) awaitSyncs(sealing <-chan struct{}, all ...*syncRequest) error {
 	late := time.NewTimer(l.options.Timeout)
 	defer late.Stop()
 	for _, q := range all {
+		var unsynced error
 		select {
 		case <-q.done:
-			if q.err != nil {
-				return q.err
-			}
 		case <-late.C:
-			return ErrHung
+			unsynced = ErrHung
 		case <-sealing:
-			return ErrSealing
+			unsynced = ErrSealing
+		}
+
+		select {
+		case <-q.done: // A finished sync counts, even if another case was ready too.
+			unsynced = q.err
+		default:
+		}
+		if unsynced != nil {
+			return unsynced
 		}
 	}
 	return nil

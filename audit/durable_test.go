@@ -209,6 +209,20 @@ func TestOnlyADiskErrorOfTheDirectoryStopsChanges(t *testing.T) {
 	}
 }
 
+func TestSealingDoesNotFailASyncedChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := durableLog(t, FileOptions{}, &disk{})
+		for range 20 {
+			sealing, event := make(chan struct{}), record("Change")
+			event.Sealing = sealing
+			must(t, l.Intend(nil, event))
+			synctest.Wait()
+			close(sealing)
+			must(t, l.Conclude(event))
+		}
+	})
+}
+
 func TestSealingEndsTheWaitForASync(t *testing.T) {
 	for name, run := range map[string]func(*Log, *Record) error{
 		"a call": func(l *Log, e *Record) error { return errors.Join(l.Intend(nil, e), l.Conclude(e)) },
