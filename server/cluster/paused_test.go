@@ -224,6 +224,9 @@ func TestFailoverFromAShorterLogFreesAForgetfulNode(t *testing.T) {
 		if err != nil || a.HeardIndex <= a.LastIndex {
 			c.t.Fatalf("got %+v, %v, want a failover from a log that is known to be short", a, err)
 		}
+		if heard := intact.r.raft.Position().Heard; heard < a.HeardIndex {
+			c.t.Errorf("got index %d, want a repeated failover to know of %d", heard, a.HeardIndex)
+		}
 		c.waitSure(forgetful.name)
 		for end := time.Now().Add(electionTime); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			if doubt := forgetful.r.raft.Doubt(); doubt != consensus.NoDoubt {

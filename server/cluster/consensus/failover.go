@@ -28,9 +28,7 @@ func (n *Node) Position() Position {
 	p := Position{LastTerm: end.Term, LastIndex: end.Index, Term: n.CurrentTerm()}
 	n.progress.mu.Lock()
 	defer n.progress.mu.Unlock()
-	for _, other := range n.progress.m.Others {
-		p.Heard = max(p.Heard, other.Applied)
-	}
+	p.Heard = n.progress.m.heard()
 	return p
 }
 
@@ -39,6 +37,7 @@ func (n *Node) Position() Position {
 func (n *Node) ForgetApplied() {
 	n.progress.mu.Lock()
 	defer n.progress.mu.Unlock()
+	n.progress.m.Heard = n.progress.m.heard() // A failover that is repeated must still show the gap.
 	for i := range n.progress.m.Others {
 		n.progress.m.Others[i].Applied = 0
 	}

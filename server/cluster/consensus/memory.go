@@ -25,7 +25,7 @@ const progressKey = "lockstep.memory"
 // to it. A node's progress is how often it has started and how far it has applied the log.
 //
 //	{0: schema 1, 1: starts, 2: mark, 3: applied, 4: born ns, 5: doubt, 6: above,
-//	 7: [{1: node id, 2: starts, 3: mark, 4: applied}, ...], 8: log lost}
+//	 7: [{1: node id, 2: starts, 3: mark, 4: applied}, ...], 8: log lost, 9: heard}
 type progressRecord struct {
 	Schema  uint8          `cbor:"0,keyasint"`
 	Starts  uint64         `cbor:"1,keyasint"` // number of times this node has started on this directory
@@ -36,6 +36,16 @@ type progressRecord struct {
 	Above   uint64         `cbor:"6,keyasint"` // highest start count that another member has recorded for this node
 	Others  []peerProgress `cbor:"7,keyasint"`
 	LogLost bool           `cbor:"8,keyasint,omitempty"` // see Node.LogLost
+	Heard   uint64         `cbor:"9,keyasint,omitempty"` // the highest index that Node.ForgetApplied has dropped
+}
+
+// heard returns the highest index that another node has ever reported as applied.
+func (m *progressRecord) heard() uint64 {
+	index := m.Heard
+	for _, other := range m.Others {
+		index = max(index, other.Applied)
+	}
+	return index
 }
 
 // peerProgress is the progress that another node last reported.

@@ -213,11 +213,7 @@ func highestApplied(log *storage.LogStore) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	index := m.Applied
-	for _, other := range m.Others {
-		index = max(index, other.Applied)
-	}
-	return index, nil
+	return max(m.Applied, m.heard()), nil
 }
 
 // resetProgress erases the node's suspicion that it has lost data, and its records of the other nodes' progress. By
