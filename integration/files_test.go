@@ -165,7 +165,8 @@ func TestDoctorAdvisesTheFailoverFromTheIntactNode(t *testing.T) {
 				if strings.Contains(said, "operator recover") {
 					t.Fatalf("got %s, want no advice to recover", out)
 				}
-				if !strings.Contains(said, advice) || !strings.Contains(said, "raft.db") {
+				if strings.Count(said, advice) != 1 || !strings.Contains(said, "raft.db") ||
+					strings.Contains(said, "wait a few seconds") {
 					return notYet("%s", out)
 				}
 				return nil

@@ -50,6 +50,7 @@ var causes = []cause{
 	{notJoined, joinDetails, []*Kind{unheard}},
 	{notInitialized, joinDetails, nil},
 	{siteEmpty, joinDetails, nil},
+	{explained, []*Kind{toldMembership}, quorumSymptoms},
 	{topic: toldMembership},
 	{disconnected, nil, quorumSymptoms},
 	{topic: notRestored},
@@ -147,6 +148,10 @@ func joinTexts(texts []string) string {
 			messages = append(messages, text)
 		}
 	}
+	all := slices.Clone(messages)
+	messages = slices.DeleteFunc(messages, func(m string) bool { // One node may add a cause to what the others say.
+		return slices.ContainsFunc(all, func(longer string) bool { return strings.HasSuffix(longer, "; "+m) })
+	})
 	for i, message := range messages {
 		if names := nodes[message]; names != nil {
 			messages[i] = strings.Join(names, ", ") + ": " + message

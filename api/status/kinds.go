@@ -147,6 +147,7 @@ var (
 	disconnected = noLeader.advising("most voters are running, so wait a few seconds for an election. If none " +
 		"follows and no node says why, check the network between them. If their addresses changed, update peers " +
 		"in each node's configuration, and restart it")
+	explained    = noLeader.advising(followMessage)
 	siteNoLeader = noLeader.advising("if only the link is down, wait for it. If the voting site is lost, make sure " +
 		"that it stays off, and let the surviving site take over: 'lockstep operator site failover SITE --unseal'")
 	leaders = kind(Problem, "leaders", "more than one node claims to be the leader: {leaders}",

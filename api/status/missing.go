@@ -144,10 +144,14 @@ func (r *Report) judgeLeaderless() {
 
 // WarnLeaderless warns that no leader is known.
 func (r *Report) WarnLeaderless() {
-	switch c := r.census(); {
+	c := r.census()
+	mostRun := c.voters > 0 && 2*(c.members-len(c.current)) < c.voters
+	switch {
 	case r.HasSites():
 		r.Warn(siteNoLeader)
-	case c.voters > 0 && 2*(c.members-len(c.current)) < c.voters:
+	case mostRun && slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.is(toldMembership) }):
+		r.Warn(explained)
+	case mostRun:
 		r.Warn(disconnected)
 	case c.voters > 0 && 2*(len(c.empty)-(c.members-c.voters)) >= c.voters:
 		r.Warn(emptied, strings.Join(c.empty, ", "))

@@ -112,11 +112,9 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 			"date. Start %s",
 			strings.Join(moved, ", "), strings.Join(away, ", "))
 	case whole+len(away) >= need:
-		silent := strings.Join(away, ", ")
-		return fmt.Sprintf("there is no response from %s, and no leader is elected until %d of these nodes are back "+
-			"with their own data: %s. The data directories of %s were emptied or may be old copies, and do not "+
-			"count toward a majority%s", silent, need-whole, silent, strings.Join(lost, ", "),
-			failoverAdvice(intact, hasSite))
+		return fmt.Sprintf("no leader is elected until the data of %d more of these voters is back: %s. Emptied "+
+			"directories and old copies do not count toward a majority: %s%s", need-whole, strings.Join(away, ", "),
+			strings.Join(lost, ", "), failoverAdvice(intact, hasSite))
 	case own.Doubt != consensus.NoDoubt && whole+len(away) > 0:
 		// Do not advise a recovery based on a list of voters that may be outdated.
 		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. " +

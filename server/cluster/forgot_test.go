@@ -98,7 +98,7 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 				c.start("node2", "node3")
 				c.until("they say whom they wait for", func() bool {
 					why := behind.r.Status().Reason
-					return strings.Contains(why, "1 of these nodes are back with their own data: node1") ||
+					return strings.Contains(why, "1 more of these voters is back: node1") ||
 						strings.HasSuffix(why, "Start node1")
 				})
 				if forgets.r.raft.LeaderName() != "" || behind.r.raft.LeaderName() != "" {
@@ -220,14 +220,13 @@ func TestLack(t *testing.T) {
 		{"two down", sound("1"), nil, ""},
 		{"one empty, majority whole", sound("1"), map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, ""},
 		{"one empty, one down", sound("1"), map[string]statusAnswer{"b": sound("9")},
-			"there is no response from c, and no leader is elected until 1 of these nodes are back " +
-				"with their own data: c."},
+			"no leader is elected until the data of 1 more of these voters is back: c."},
 		{"one old, one gone", sound("1"), map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.DoubtDataLost}},
 			"fail over to the intact data of a: 'lockstep operator failover --unseal'"},
 		{"one old, one down", sound("1"), map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.DoubtDataLost}},
-			"until 1 of these nodes are back with their own data: c."},
+			"1 more of these voters is back: c."},
 		{"itself old, one down", statusAnswer{NodeID: "1", Doubt: consensus.DoubtDataLost},
-			map[string]statusAnswer{"b": sound("2")}, "directories of a were"},
+			map[string]statusAnswer{"b": sound("2")}, "toward a majority: a"},
 		{"itself moved, one down", statusAnswer{NodeID: "1", Doubt: consensus.DoubtCopied},
 			map[string]statusAnswer{"b": sound("2")},
 			"directories of a were moved or copied, and only the other nodes can tell whether those directories are " +

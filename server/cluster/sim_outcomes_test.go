@@ -116,7 +116,7 @@ func TestOutcomeMinorityForgotAndOneIsAway(t *testing.T) {
 		forget(few)
 		c.run(slices.Concat(behind, few)...)
 		c.mustNotElect(electionTime, away+" was away")
-		c.waitForReason(behind[0], "back with their own data: "+away)
+		c.waitForReason(behind[0], "of these voters is back: "+away)
 		c.waitAllVoters()
 	})
 }
