@@ -32,4 +32,9 @@ func TestApprovalsPage(t *testing.T) {
 	w.As(s.root).Approve(t, id, "a", "b")
 	want(page, "signed by b")
 	want("/ui/keys/us-east-1/"+key+"/retire", "The key will be destroyed")
+
+	root := w.As(s.root)
+	root.Must(t, kms.OpRejectRequests, st.SignApprovals(root.Approvals(t), "c", false))
+	w.DropApprovers(t)
+	want(page, "Rejected by c")
 }

@@ -475,6 +475,8 @@ var (
 	approvals = kind(Problem, "approvals", "waiting for approval: {requests}, {deletions}",
 		"run 'lockstep approval list'; approve or reject requests, and cancel unwanted deletions").
 		taking("requests deletions")
+	RejectedDeletions = kind(Problem, "approvals", "approvals are off, but {deletions} cannot proceed",
+		"see 'lockstep approval list', and cancel them with 'lockstep approval disable'").taking("deletions")
 	OpenTrust = kind(Reminder, "open_trust", "role {role}: {message}",
 		"restrict it with 'lockstep role trust {role} FILE', then run 'lockstep role revoke-sessions {role}'").
 		taking("role message")

@@ -32,6 +32,7 @@ var approvalCommands = map[string]*kms.Operation{"enable": kms.OpEnableApprovals
 // approvers is a root user with a key share as input, and with the SSH keys ann, bob and eve. Eve is no approver.
 type approvers struct {
 	person
+	world       *servicetest.World
 	dir, enable string
 	rewrite     atomic.Pointer[strings.Replacer] // changes the node's responses
 }
@@ -45,7 +46,8 @@ func newApprovers(t *testing.T) *approvers {
 	c.Advance(time.Since(time.UnixMilli(servicetest.Epoch))) // --expires counts from the real time.
 	a := &approvers{dir: t.TempDir() + "/"}
 	a.rewrite.Store(strings.NewReplacer())
-	inner := handler(&node{need: 1}, c.Node(servicetest.Options{}).Service)
+	a.world = &servicetest.World{Cluster: c, Node: c.Node(servicetest.Options{})}
+	inner := handler(&node{need: 1}, a.world.Service)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		response := httptest.NewRecorder()
 		inner.ServeHTTP(response, r)
@@ -113,6 +115,18 @@ func TestApprovalEnable(t *testing.T) {
 	// Only the response to the change has approvers, and loses its exceptions.
 	a.rewrite.Store(strings.NewReplacer(`}],"requests":[],"exceptions"`, `}],"requests":[],"other"`))
 	a.gets(0, a.enable+" --yes", "may differ")
+}
+
+func TestRejectedDeletionsShowWhileApprovalsAreOff(t *testing.T) {
+	a := newApprovers(t)
+	a.does(a.enable+" --yes", "key create --alias old", "key schedule-deletion old")
+	a.does("approval reject " + a.world.As(a.world.Root).Approvals(t).Requests[0].ID + a.as("ann"))
+	a.world.DropApprovers(t)
+
+	a.gets(0, "approval list", "rejected by ann")
+	a.gets(1, "doctor", "1 rejected deletion cannot proceed")
+	a.does("approval disable --yes")
+	a.gets(0, "key describe old", "Disabled")
 }
 
 func TestApprovalLetsCommandsBeRepeated(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/service/gate"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -95,16 +94,7 @@ func TestARejectionOutlastsApprovals(t *testing.T) {
 	key := w.CreateKey(w.Alice)
 	w.ScheduleDeletion(t, key, 7)
 	w.rejectAll()
-
-	// Release 9 turns approvals off like this, and a rejoin can have the same result.
-	r, err := w.Gate.Background(t.Context())
-	st.Want(t, "a request", err, "")
-	_, err = r.Commit(t.Context(), func() (*gate.Change, error) {
-		writes, err := r.View.PutApprovers(nil)
-		return &gate.Change{Event: "approval.disabled", Writes: writes}, err
-	})
-	r.Release()
-	st.Want(t, "turning approvals off", err, "")
+	w.DropApprovers(t)
 
 	w.pass(8 * st.Day)
 	w.wantKey(key, true)

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/approver"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 func approverKey(name string) ssh.Signer {
@@ -46,6 +47,20 @@ func SignApprovals(a *ceremony.ApprovalsAnswer, name string, approve bool) *cere
 		q.IDs = append(q.IDs, p.ID)
 	}
 	return q
+}
+
+// DropApprovers turns approvals off as release 9 did, without cancelling rejected deletions. A rejoin can do the same.
+func (w *World) DropApprovers(t *testing.T) {
+	t.Helper()
+	r, err := w.Gate.Background(t.Context())
+	Want(t, "a request", err, "")
+	defer r.Release()
+
+	_, err = r.Commit(t.Context(), func() (*gate.Change, error) {
+		writes, err := r.View.PutApprovers(nil)
+		return &gate.Change{Event: "approval.disabled", Writes: writes}, err
+	})
+	Want(t, "turning approvals off", err, "")
 }
 
 // EnableApprovals turns approvals on with EnableApprovalsRequest.

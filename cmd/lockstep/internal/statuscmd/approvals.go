@@ -27,6 +27,9 @@ func judgeApprovals(ctx context.Context, d *doctor) error {
 	}
 	if !list.Enabled {
 		d.Report.Warn(status.ApprovalsOff)
+		if len(list.Requests) > 0 {
+			d.Report.Warn(status.RejectedDeletions, text.Count(len(list.Requests), "rejected deletion"))
+		}
 		return nil
 	}
 	s, err := d.clusterStatus(ctx)
