@@ -102,8 +102,9 @@ func TestEveryFieldIsWritten(t *testing.T) {
 			}
 			v.SetZero()
 		}
-		// Setting Details has the same effect as Service, and Size and NoSync are about writing the line.
-		if at != "Record.Service" && at != "Record.Size" && at != "Record.NoSync" && string(r.AppendJSON(nil)) == line {
+		// Setting Details has the same effect as Service, and the others are about writing the line.
+		unwritten := []string{"Record.Service", "Record.Size", "Record.NoSync", "Record.Sealing"}
+		if !slices.Contains(unwritten, at) && string(r.AppendJSON(nil)) == line {
 			t.Errorf("%s is in no line: write it in record.go, and give it a value in fullRecord", at)
 		}
 		v.Set(before)

@@ -72,6 +72,7 @@ type Handler struct {
 	itemized    bool // see Itemized
 	countsUse   bool // see CountsUse
 	recovers    bool // see Recovers
+	prepares    bool // see Prepares
 
 	wait WaitMode // see Awaited
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
@@ -124,6 +125,9 @@ func CountsUse(u *Handler) { u.countsUse = true }
 
 // Recovers marks a merge or restore, which does not wait indefinitely for nodes that were left behind.
 func Recovers(u *Handler) { u.recovers = true }
+
+// Prepares marks an operation that changes nothing until a later call uses its result, so its intent is not synced.
+func Prepares(u *Handler) { u.prepares = true }
 
 // Fresh marks a change whose handler has side effects that no guard takes back, such as fetching key shares. The gate
 // catches up with the leader before it runs such a handler.

@@ -34,7 +34,7 @@ func (r *Request) intend(transaction []byte, planned []audit.Pair) error {
 	call := r.callRecord()
 	call.Resources = slices.Clone(call.Resources) // A replay of the response resolves them again.
 	call.Response = planned
-	call.NoSync = r.Op == kms.OpStageSnapshot // A staged part changes nothing until a later call uses it.
+	call.NoSync = r.handler.prepares
 	events := []*audit.Record{&call}
 	if op := r.included.op; op != nil {
 		included := call

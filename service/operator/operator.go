@@ -49,7 +49,7 @@ func (c controls) bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpTakeLevel] = gate.Admin(nil, c.takeLevel)
 	all[kms.OpHoldLevel] = gate.Admin(checkHoldLevel, c.holdLevel)
 	all[kms.OpSaveSnapshot] = gate.Admin(nil, c.saveSnapshot)
-	all[kms.OpStageSnapshot] = gate.Admin(nil, c.stageSnapshot)
+	all[kms.OpStageSnapshot] = gate.Admin(nil, c.stageSnapshot, gate.Prepares)
 	all[kms.OpRestoreSnapshot] = gate.Admin(nil, c.restoreSnapshot, gate.Recovers, gate.AuditResponse(restoreAudit))
 	all[kms.OpSeal] = gate.Admin(nil, c.sealNodes, gate.Urgent, gate.AuditResponse(sealAudit))
 }
