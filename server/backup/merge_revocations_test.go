@@ -258,7 +258,9 @@ func TestDeletedUserIsLockedOutUntilThatIsUndone(t *testing.T) {
 	lost.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "u"})
 	w.attach("p")
 	u := w.tenants().NewAccessKey(t, "u")
-	_, name, _ := strings.Cut(w.repeatRevocations(lost.save()).Repeated[0].How, "delete its inline policy ")
+	repeated := w.repeatRevocations(lost.save()).Repeated
+	lists(t, repeated, "denied everything", "loses its sessions")
+	_, name, _ := strings.Cut(repeated[0].How, "delete its inline policy ")
 	before := w.encryptsAs(u)
 	w.do(kms.OpDeleteUserPolicy, &kms.DeleteInlinePolicyRequest{Name: "u", PolicyName: name})
 	if before || !w.encryptsAs(u) {

@@ -100,7 +100,19 @@ func planSuspension(r *gate.Request, t *accessTarget, s kms.Suspension, event st
 	return c, c.Put(r, t.ref(r), &s, r.View.IDs().SuspensionsOf(s.Account))
 }
 
-// releaseName ends the suspension of a name whose identity is being deleted or created. Its sessions remain revoked.
+// endDerivedSessions ends the sessions that are derived from a user or role that is being deleted, and frees its name.
+// The record belongs to no scope, so that deletions neither need nor use up the room for suspensions.
+func endDerivedSessions(r *gate.Request, c *gate.Change, i *kms.Identity) error {
+	if i.Type == kms.TypeGroup || !r.View.Taken(level.Suspensions) {
+		return nil
+	}
+	ref := r.View.IDs().Suspension(i.Account, "", i.Key())
+	old, _ := r.View.Suspension(ref) // An unreadable record is replaced.
+	return c.Put(r, ref, &kms.Suspension{Schema: 1, Account: i.Account, Name: i.Key(),
+		Generation: nextGeneration(r, old)})
+}
+
+// releaseName ends the suspension of a name whose identity is being created. Its sessions remain revoked.
 func releaseName(r *gate.Request, c *gate.Change, i *kms.Identity) error {
 	if !r.View.Taken(level.Suspensions) {
 		return nil

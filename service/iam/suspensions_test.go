@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/iam"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
@@ -90,21 +91,57 @@ func TestEachSuspensionEndsEarlierSessions(t *testing.T) {
 	}
 }
 
-func TestSuspendingADeletedUser(t *testing.T) {
+func TestDeletingAUserEndsItsRoleSessions(t *testing.T) {
 	for _, suspendFirst := range []bool{true, false} {
 		l := newLeaver(t, fsm.NewestLevel)
 		first, second := l.chain(l.ann)
+		bystander := l.Assume(t, l.Alice, assumeRequest(st.AliceID, "second"))
 		if suspendFirst {
 			l.access(kms.OpSuspendAccess, "ann")
 		}
-		if l.deleteAnn(); !suspendFirst {
-			l.want("", first, second)
-			l.Must(t, l.Alice, kms.OpSuspendAccess, &kms.AccessRequest{Name: "user/ann", Deleted: true})
+
+		l.deleteAnn()
+		l.want(kms.CodeUnauthenticated, first, second)
+		if _, members := l.State().Scope(l.Catalog.View().IDs().SuspensionsOf(st.AliceID)); members != 0 {
+			t.Errorf("got %d suspensions toward the limit, want none", members)
 		}
+
 		_, namesake := l.chain(l.NewUser(t, "ann", st.AllowAll))
-		l.want("", namesake)
+		l.want("", namesake, bystander)
 		l.want(kms.CodeUnauthenticated, first, second)
 	}
+}
+
+func TestDeletingAnAccessKeyEndsNoRoleSession(t *testing.T) {
+	l := newLeaver(t, fsm.NewestLevel)
+	first, second := l.chain(l.ann)
+	l.Must(t, l.Alice, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "ann", AccessKeyID: l.ann.AccessKeyID})
+	l.want("", first, second)
+}
+
+func TestDeletingARoleEndsTheRestOfItsChains(t *testing.T) {
+	l := newLeaver(t, fsm.NewestLevel)
+	_, chained := l.chain(l.ann)
+	direct := l.Assume(t, l.ann, assumeRequest(st.AliceID, "second"))
+
+	inline := l.Must(t, l.Alice, kms.OpListRolePolicies, &kms.IdentityRequest{Name: "first"})
+	l.Must(t, l.Alice, kms.OpDeleteRolePolicy, &kms.DeleteInlinePolicyRequest{Name: "first",
+		PolicyName: inline.(*kms.ListInlinePoliciesAnswer).PolicyNames[0]})
+	l.Must(t, l.Alice, kms.OpDeleteRole, &kms.IdentityRequest{Name: "first"})
+	l.want(kms.CodeUnauthenticated, chained)
+	l.want("", direct)
+}
+
+// Release 9 left the sessions of a deleted user valid.
+func TestSuspendingADeletedUser(t *testing.T) {
+	l := newLeaver(t, level.Suspensions.Level-1)
+	first, _ := l.chain(l.ann)
+	l.deleteAnn()
+	l.TakeLevel()
+
+	l.want("", first)
+	l.Must(t, l.Alice, kms.OpSuspendAccess, &kms.AccessRequest{Name: "user/ann", Deleted: true})
+	l.want(kms.CodeUnauthenticated, first)
 }
 
 func TestSuspendRefusals(t *testing.T) {

@@ -57,6 +57,9 @@ func decideSuspension(d *difference, ours, theirs *kms.Suspension) {
 
 func (d *difference) repeatSuspension(theirs *kms.Suspension) bool {
 	d.text = suspendedThere
+	if theirs.Since == 0 && theirs.Issuer == "" { // The record does not say which.
+		d.text = "was deleted or suspended there"
+	}
 	if theirs.Since == 0 || theirs.Issuer == "" {
 		return d.repeat(d.text, "loses its sessions here", "log in again")
 	}

@@ -133,11 +133,6 @@ func (a commands) deleteCommand(k *identityKind, condition string) *cobra.Comman
 		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.delete, r, cli.ArgsInto(&r.Name), func(w io.Writer, _ *kms.Empty) {
 		fmt.Fprintln(w, r.Name+" is deleted.")
-		if k.noun == "user" {
-			a.Remark("Unless the user was suspended, its sessions in assumed roles remain valid. To end them, run " +
-				"'lockstep access suspend user/" + r.Name + " --deleted'. If the cluster has not been upgraded to " +
-				"level 5, run 'lockstep role revoke-sessions' for each of those roles instead.")
-		}
 	})
 }
 
