@@ -110,8 +110,7 @@ func sessionTokenRequest() *kms.GetSessionTokenRequest {
 func signIn(v *visit) (err error) {
 	switch v.Field("do") {
 	case "out":
-		v.storeSessionToken("")
-		v.redirect(signInPath, flashMessage{Text: "You are signed out."})
+		signOut(v)
 	case "provider":
 		err = beginProviderSignIn(v, nil)
 	default:
@@ -122,6 +121,22 @@ func signIn(v *visit) (err error) {
 			err)
 	}
 	return nil
+}
+
+// signOut revokes the session. It removes the cookie even if that fails, because the person may be leaving the browser.
+func signOut(v *visit) {
+	note := flashMessage{Text: "You are signed out."}
+	if token := v.sessionToken(); token != "" {
+		v.authorization = "Bearer " + token
+		_, err := v.do(kms.OpRevokeOwnSession, &kms.Empty{})
+		if err != nil && kms.CodeOf(err).Class() != kms.ClassUnauthenticated {
+			note = flashMessage{Bad: true, Text: "This browser is signed out, but a copy of its cookie may work " +
+				"until the session expires: " + kms.AsError(err).Message}
+		}
+	}
+
+	v.storeSessionToken("")
+	v.redirect(signInPath, note)
 }
 
 func signInWithAccessKey(v *visit) error {
