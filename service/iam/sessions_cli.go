@@ -74,6 +74,9 @@ func prepareLogin(r *gate.Request, q *kms.FinishSignInRequest) (any, error) {
 		return nil, kms.Errorf(kms.CodeValidation, "A session of this role can last at most %d minutes. Run "+
 			"'lockstep login' again without --duration.", longest/60)
 	}
+	if s.longest > 0 {
+		*s.params.duration = min(*s.params.duration, s.longest)
+	}
 	return unconfirmed.seal(r, s, q.Challenge)
 }
 
@@ -157,5 +160,5 @@ func (stage loginStage) open(r *gate.Request, code kms.SensitiveString, challeng
 	r.NoteInt("durationSeconds", c.Seconds)
 	r.NoteMap("principalTags", c.Tags)
 	return &webSession{i, p, c.Subject, c.Audience,
-		sessionParams{role: c.RoleARN, name: c.Person, duration: &c.Seconds, tags: c.Tags}, c.Transitive}, nil
+		sessionParams{role: c.RoleARN, name: c.Person, duration: &c.Seconds, tags: c.Tags}, c.Transitive, 0}, nil
 }

@@ -25,12 +25,18 @@ type webSession struct {
 	subject, audience string
 	params            sessionParams
 	transitive        []string
+	longest           int // the seconds to which the issuer limits the session, or 0
 }
 
 func (s *webSession) issue(r *gate.Request) (any, error) {
 	provider := s.provider.ARN(r.Partition)
-	answer, err := issueRoleSession(r, s.role, s.params, &auth.Session{Issuer: provider, Federated: provider,
-		Subject: s.subject, Tags: s.params.tags, Transitive: s.transitive})
+	session := &auth.Session{Issuer: provider, Federated: provider, Subject: s.subject, Tags: s.params.tags,
+		Transitive: s.transitive}
+	if s.longest > 0 { // As an expiry, it also limits the renewals of a stored token.
+		session.Expires = r.LogNow() + int64(s.longest)*1000
+	}
+
+	answer, err := issueRoleSession(r, s.role, s.params, session)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +139,12 @@ func allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*we
 	if w.tags, err = withClaimTags(r, i, claims, asks.Tags); err != nil {
 		return nil, err
 	}
-	return &webSession{i, p, claims.Subject, webAudience(claims), w, asks.TransitiveTagKeys}, nil
+	longest, ok := claims.SessionDuration()
+	if !ok {
+		return nil, kms.Errorf(kms.CodeInvalidIdentityToken, "The token's claim %s must be a whole number of "+
+			"seconds.", oidc.SessionDurationClaim)
+	}
+	return &webSession{i, p, claims.Subject, webAudience(claims), w, asks.TransitiveTagKeys, longest}, nil
 }
 
 // ignoredTagsReason returns why a token's session tags are ignored for a role, or "" if they apply. A trust policy that
