@@ -16,6 +16,9 @@ const (
 	VaultAssociatedData = "vault:associated_data"
 )
 
+// NotRecorded stands for the value of VaultContext or VaultAssociatedData in an audit record.
+const NotRecorded = "[not recorded]"
+
 // VaultPrefix is the prefix of a ciphertext in Vault's format, vault:vN:BASE64. Decrypt and ReEncrypt accept this
 // format if the request names the key.
 const VaultPrefix = "vault:v"

@@ -64,6 +64,10 @@ func (s *searcher) explainDenial(f *record) string {
 		q.Resource = f.key(q.Action)
 	}
 	for key, value := range f.context() {
+		if value == kms.NotRecorded {
+			s.lacks("The deciding statement is unknown, because the request's " + key + " is not recorded.")
+			return ""
+		}
 		q.Context["kms:EncryptionContext:"+key] = []string{fmt.Sprint(value)}
 	}
 

@@ -156,14 +156,7 @@ func callBatch[Q any](r *request, inputs []input[Q]) error {
 }
 
 func callItems[Q any](r *request, op *kms.Operation, inputs []*input[Q]) error {
-	// The items report their own errors, so the shared parameters are read through an item that has no fields.
-	whole := r.fields
-	r.fields = &fields{parent: whole}
 	q := &crypto.TransitBatch[Q]{KeyID: r.alias(), Items: make([]crypto.TransitItem[Q], len(inputs))}
-	if _, encrypts := any(q).(*crypto.TransitBatch[crypto.TransitRequest]); encrypts {
-		q.SharedContext = r.encryptionContext()
-	}
-	r.fields = whole
 	for i, in := range inputs {
 		q.Items[i] = crypto.TransitItem[Q]{Request: in.message, Malformed: in.firstErr}
 	}

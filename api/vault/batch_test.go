@@ -67,7 +67,7 @@ func TestEveryKindOfBatchHasOneRecord(t *testing.T) {
 		{"decrypt/k", text, "Decrypt", `"encryptionAlgorithm":"SYMMETRIC_DEFAULT"`},
 		{"rewrap/k", text, "ReEncrypt", `"failed":0`},
 		{"datakey/plaintext/k", `"bits":128`, "GenerateDataKey", `"numberOfBytes":16`},
-		{"datakey/wrapped/k", `"context":"YQ=="`, "GenerateDataKeyWithoutPlaintext", `{"vault:context":"YQ=="}`},
+		{"datakey/wrapped/k", `"context":"YQ=="`, "GenerateDataKeyWithoutPlaintext", `"vault:context":"[not`},
 		{"sign/s", `"input":""`, "Sign", `"signingAlgorithm":"ED25519_SHA_512"`},
 		{"verify/s", `"input":"","signature":"vault:v1:"`, "Verify", `"errors":{"invalid_signature":5}`},
 		{"hmac/h", `"input":""`, "GenerateMac", `"macAlgorithm":"HMAC_SHA_256"`},
@@ -88,26 +88,16 @@ func TestEveryKindOfBatchHasOneRecord(t *testing.T) {
 		is(403, "kms:VerifyMac")
 }
 
-func TestASharedContextIsRecordedOnce(t *testing.T) {
+func TestContextValuesAreNotRecorded(t *testing.T) {
 	c := newCaller(t)
 	c.transit("keys/k", "").is(200)
-	long := strings.Repeat("A", 8000)
-	for _, own := range []string{`"context":"%04d"`, `"reference":"%d"`} {
-		body := fmt.Sprintf(`"associated_data":%q,"batch_input":[%s]`, long,
-			series(maxBatch, func(i int) string { return "{" + fmt.Sprintf(own, i) + "}" }))
+	const data = `"associated_data":"c2VjcmV0"`
+	items := series(maxBatch, func(i int) string { return fmt.Sprintf(`{"context":"c2VjcmV0%04d"}`, i) })
+	for _, body := range []string{data + `,"context":"c2VjcmV0"`, data + `,"batch_input":[` + items + "]"} {
 		records := c.recordsOf(func() { c.transit("datakey/wrapped/k", "%s", body).is(200) })
 		trail := strings.Join(records, "")
-		if len(trail) > 6*len(body) {
-			t.Fatalf("a request of %d bytes left %d bytes of records", len(body), len(trail))
-		}
-		for _, record := range records {
-			if !strings.Contains(record, `"sharedContext":{"vault:associated_data":"`+long+`"}`) ||
-				!strings.Contains(record, `"shared":["vault:associated_data"]`) {
-				t.Errorf("the shared context is missing in %.2000s", record)
-			}
-		}
-		if n := strings.Count(trail, `"vault:context"`); n != strings.Count(body, `"context"`) {
-			t.Errorf("%d contexts were recorded", n)
+		if strings.Contains(trail, "c2VjcmV0") || strings.Count(trail, `":"[not recorded]"`) != 2 {
+			t.Errorf("got %.2000s, want both names once, without their values", trail)
 		}
 	}
 }

@@ -344,7 +344,7 @@ func (p *itemGroup) auditEntry() audit.Pair {
 		members = append(members, audit.Bool("keyUnknown", true))
 	}
 	if len(p.context) > 0 {
-		members = append(members, audit.Pair{Key: "encryptionContext", Object: p.context})
+		members = append(members, audit.Pair{Key: "encryptionContext", Object: auditedContext(p.context)})
 	}
 	return audit.Members("", append(members, p.details...)...)
 }

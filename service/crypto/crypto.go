@@ -237,7 +237,7 @@ func parseContext(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	if err := material.CheckContext(context); err != nil {
 		return err // An oversized context is left out of the audit record.
 	}
-	r.NoteMap(m.Name, context)
+	r.NoteMap(m.Name, auditedContext(context))
 	return nil
 }
 

@@ -20,9 +20,6 @@ type (
 	TransitBatch[Q any] struct {
 		KeyID string           `is:"required,Key"`
 		Items []TransitItem[Q] `is:"required,TransitItems"`
-		// SharedContext holds the pairs of encryption context that the client sent once for all items. It only
-		// shortens the audit records: each item has its whole context.
-		SharedContext map[string]string
 	}
 
 	// TransitItem is one item of a TransitBatch.
@@ -51,10 +48,6 @@ func parseTransitItems(_ *gate.Request, m *validate.Field, v reflect.Value) erro
 func FailsOnlyItem(err error) bool {
 	return kms.CodeOf(err).Class() == kms.ClassInvalid || errors.Is(err, ErrTooOld)
 }
-
-// maxRepeatedValue is the length up to which an audit record repeats a shared context value for each group of items. A
-// longer value is written once in each record, or a small request could fill megabytes of the trail.
-const maxRepeatedValue = 64
 
 // transitMessage is the request of one item.
 type transitMessage[Q any] interface {
@@ -106,7 +99,6 @@ func (q *TransitSignRequest) parameters(*gate.Request) (itemParameters, error) {
 type transitBatch[Q any] struct {
 	r         *gate.Request
 	operation transitOperation[Q]
-	shared    map[string]string
 
 	view    *catalog.View // the view on which the decisions were made
 	allowed map[policyInput]keyDecision
@@ -116,8 +108,6 @@ type transitBatch[Q any] struct {
 	groups     []*itemGroup // all groups, ordered by their first item
 	groupsByID map[transitGroupID]*itemGroup
 	invalid    *itemGroup // the items that are invalid whatever keys and policies exist
-
-	sharedInUse [len(contextNames)]bool // An audit entry refers to this pair of shared.
 }
 
 // keyDecision is the key that an item may use, with its entry among the resources of an audit record.
@@ -134,9 +124,8 @@ type transitGroupID struct {
 // serveTransitBatch applies o to the items in order, until one fails the whole batch.
 func serveTransitBatch[Q any, P transitMessage[Q]](r *gate.Request, o transitOperation[Q], q *TransitBatch[Q]) (
 	any, error) {
-	b := &transitBatch[Q]{r: r, operation: o, shared: q.SharedContext,
-		groupsByID: map[transitGroupID]*itemGroup{}}
-	defer func() { r.SetParts(b.auditParts()) }() // A call that fails halfway is audited too.
+	b := &transitBatch[Q]{r: r, operation: o, groupsByID: map[transitGroupID]*itemGroup{}}
+	defer func() { r.SetParts(auditParts(r, b.groups)) }() // A call that fails halfway is audited too.
 	answer := &TransitBatchAnswer{Results: make([]TransitAnswer, len(q.Items)), Errors: make([]error, len(q.Items))}
 	slow := false
 	for i, item := range q.Items {
@@ -219,12 +208,18 @@ func (b *transitBatch[Q]) decide(q *Q, input policyInput) (d keyDecision, err er
 // groupOf authorizes an item and returns the group in which it is audited, even if it is refused.
 func (b *transitBatch[Q]) groupOf(q *Q, parameters itemParameters) (*itemGroup, error) {
 	d, err := b.decide(q, parameters.policyInput)
+	for i, value := range parameters.context {
+		if value != "" {
+			parameters.context[i] = kms.NotRecorded
+		}
+	}
+
 	id := transitGroupID{parameters, d.key}
 	if p := b.groupsByID[id]; p != nil {
 		return p, err
 	}
 	p := &itemGroup{key: d.key, resource: d.resource}
-	p.details = b.auditDetails(parameters)
+	p.details = parameters.auditDetails()
 	if err == nil && b.operation.details != nil {
 		p.details = append(p.details, b.operation.details(d.key, q)...)
 	}
@@ -233,20 +228,14 @@ func (b *transitBatch[Q]) groupOf(q *Q, parameters itemParameters) (*itemGroup, 
 }
 
 // auditDetails returns the members of a group's audit entry that describe its items' parameters.
-func (b *transitBatch[Q]) auditDetails(p itemParameters) (details []audit.Pair) {
+func (p itemParameters) auditDetails() (details []audit.Pair) {
 	var context []audit.Pair
-	var shared []string
 	for i, name := range contextNames {
-		if value := p.context[i]; len(value) > maxRepeatedValue && value == b.shared[name] {
-			shared, b.sharedInUse[i] = append(shared, name), true
-		} else if value != "" {
-			context = append(context, audit.Document(name, value))
-		}
+		context = audit.AppendTexts(context, name, p.context[i])
 	}
 	if context != nil {
 		details = append(details, audit.Members("encryptionContext", context...))
 	}
-	details = audit.AppendList(details, "shared", shared)
 	if p.keyVersion != 0 {
 		details = append(details, audit.Int("keyVersion", int64(p.keyVersion)))
 	}
@@ -254,21 +243,4 @@ func (b *transitBatch[Q]) auditDetails(p itemParameters) (details []audit.Pair) 
 		details = append(details, audit.Int("numberOfBytes", int64(p.numberOfBytes)))
 	}
 	return details
-}
-
-// auditParts builds the batch's audit records. Each has the shared context values, so that it can be read alone.
-func (b *transitBatch[Q]) auditParts() []gate.Part {
-	var shared []audit.Pair
-	for i, name := range contextNames {
-		if b.sharedInUse[i] {
-			shared = append(shared, audit.Document(name, b.shared[name]))
-		}
-	}
-	parts := auditParts(b.r, b.groups)
-	if shared != nil {
-		for i := range parts {
-			parts[i].Parameters = append(parts[i].Parameters, audit.Members("sharedContext", shared...))
-		}
-	}
-	return parts
 }
