@@ -194,8 +194,8 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 		MaxVersions: s.MaxVersions, CASRequired: s.CASRequired, Metadata: s.Metadata}, nil
 }
 
-// list returns a page of secret names. The caller's permission is checked for the requested prefix, not for each name.
-// A filter by key is applied after paging, so a filtered page may be short or empty.
+// list returns a page of secret names. The caller's permission is checked for the requested prefix and for the folders
+// below it. Filters are applied after paging, so a page may be short or empty.
 func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	noteFolder(r, q.Prefix)
 	if err := allow(r, r.Op, q.Prefix); err != nil {
@@ -205,17 +205,12 @@ func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := r.View.SecretNames(r.Scope, q.Prefix, p.After, q.Delimiter != "" && q.KeyID == "")
+	names, denied, err := readNames(r, q.Prefix, p, q.Delimiter != "" && q.KeyID == "")
 	if err != nil {
 		return nil, err
 	}
-	names := []string{}
-	for name := range all {
-		if names = append(names, name); len(names) == p.ReadLimit {
-			break
-		}
-	}
 	names, next := paging.Cut(p, names, func(name string) string { return name })
+	names = slices.DeleteFunc(names, func(name string) bool { return denied[name] })
 	if q.KeyID != "" {
 		if names, err = filterByKey(r, names); err != nil {
 			return nil, err
