@@ -55,6 +55,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -82,7 +83,7 @@ type Config struct {
 	// keys and sessions do not need it, because they belong to one account.
 	Account string
 	TLS     *tls.Config   // nil means the system's roots
-	HTTP    *http.Client  // nil means a default client that uses TLS
+	HTTP    *http.Client  // nil means a default client, which accepts http:// only for this machine
 	Timeout time.Duration // Timeout limits one attempt. The default is 15 s. The limit given to WaitAll is added to it.
 	// Attempts is the total number of attempts over all addresses; 1 disables retries. The default is two per address.
 	// Requests that are sent beside a slow attempt do not use up attempts. If a single address has served before, and
@@ -233,6 +234,9 @@ func New(c Config) (*Client, error) {
 		u, err := url.Parse(addr)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 			return nil, fmt.Errorf("client: %q is not an http or https URL", addr)
+		}
+		if err := dial.CheckPrivate(u); err != nil && c.HTTP == nil { // Another transport may be a tunnel.
+			return nil, fmt.Errorf("client: %w", err)
 		}
 		cl.nodes = append(cl.nodes,
 			&node{index: i, baseURL: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})

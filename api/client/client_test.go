@@ -87,6 +87,21 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
+func TestPlainHTTPStaysOnThisMachine(t *testing.T) {
+	for host, want := range map[string]bool{"127.0.0.2:8200": true, "[::1]": true, "LocalHost": true,
+		"host.docker.internal:8200": true, "kms1:8200": false, "10.0.0.1": false, "127.0.0.1.example.com": false} {
+		cfg := client.Config{Addrs: []string{"https://kms2", "http://" + host}}
+		if _, err := client.New(cfg); (err == nil) != want {
+			t.Errorf("%s: got %v, want it accepted: %t", host, err, want)
+		}
+
+		cfg.HTTP = new(http.Client)
+		if _, err := client.New(cfg); err != nil {
+			t.Errorf("%s: got %v with an own transport, want no error", host, err)
+		}
+	}
+}
+
 func TestFailsOverWhenNobodyListens(t *testing.T) {
 	alive := newNode(t, ok)
 	c := connect(t, client.Config{Addrs: []string{deadAddr(t), alive.URL}})

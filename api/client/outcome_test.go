@@ -185,7 +185,7 @@ func TestCheckAndSetErrors(t *testing.T) {
 
 func TestPrintingHidesCredentials(t *testing.T) {
 	const secret = "hunter2"
-	cfg := client.Config{Addrs: []string{"http://node"}, AccessKeyID: "AKIA", SecretAccessKey: secret,
+	cfg := client.Config{Addrs: []string{"https://node"}, AccessKeyID: "AKIA", SecretAccessKey: secret,
 		SessionToken: secret}
 	c := connect(t, cfg)
 	cfg.TLS = &tls.Config{Certificates: []tls.Certificate{{PrivateKey: secret}}}

@@ -36,7 +36,7 @@ func TestErrorsNameTheProxy(t *testing.T) {
 		return err
 	}
 
-	if err := ask("http://kms.invalid"); !errors.As(err, new(*Error)) {
+	if err := ask("http://host.docker.internal"); !errors.As(err, new(*Error)) {
 		t.Errorf("got %T, want *Error", err)
 	}
 	if err := ask("https://kms.invalid"); !errors.As(err, new(*url.Error)) {

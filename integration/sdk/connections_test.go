@@ -27,9 +27,12 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// With this variable, a driver resolves slow.test to the loopback address in that many milliseconds. A
-// lookup of hung.test never ends.
+// With this variable, a driver resolves lookedUpHost to the loopback address in that many milliseconds. With 0, the
+// lookup never ends.
 const slowLookups = "SLOW_LOOKUP_MS"
+
+// lookedUpHost needs a lookup, and may be used without TLS.
+const lookedUpHost = "host.docker.internal"
 
 var accessKey = []string{"LOCKSTEP_ACCESS_KEY_ID=id", "LOCKSTEP_SECRET_ACCESS_KEY=s"}
 
@@ -121,7 +124,7 @@ func TestSilentNodeGetsOneHandshakeAtATime(t *testing.T) {
 func TestSlowLookupsOnlyDelay(t *testing.T) {
 	t.Parallel()
 	inEach(t, languages, func(t *testing.T, language string) {
-		addr := strings.Replace(newScript(t, 1).addr, "127.0.0.1", "slow.test", 1)
+		addr := strings.Replace(newScript(t, 1).addr, "127.0.0.1", lookedUpHost, 1)
 		d := startDriver(t, language, append([]string{addr, slowLookups + "=3500"}, accessKey...)...)
 		d.want("", append(slices.Repeat([]order{encrypt()}, 10), to("Seal", "", map[string]any{}))...)
 	})
@@ -131,7 +134,7 @@ func TestSlowLookupsOnlyDelay(t *testing.T) {
 func TestHungLookupDoesNotDelayTheNextNode(t *testing.T) {
 	t.Parallel()
 	inEach(t, []string{"go", "javascript"}, func(t *testing.T, language string) {
-		addr := strings.Replace(newScript(t, 2).addr, "127.0.0.1", "hung.test", 1)
+		addr := strings.Replace(newScript(t, 2).addr, "127.0.0.1", lookedUpHost, 1)
 		d := startDriver(t, language, append([]string{addr, slowLookups + "=0"}, accessKey...)...)
 		began := time.Now()
 		d.want("", encrypt())

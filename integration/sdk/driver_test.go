@@ -184,8 +184,10 @@ func inEach(t *testing.T, languages []string, test func(t *testing.T, language s
 
 func driveGo() error {
 	if ms, err := strconv.Atoi(os.Getenv(slowLookups)); err == nil {
-		fakedns.Set("hung.test", func() []netip.Addr { select {} })
-		fakedns.Set("slow.test", func() []netip.Addr {
+		fakedns.Set(lookedUpHost, func() []netip.Addr {
+			if ms == 0 {
+				select {}
+			}
 			<-time.After(time.Duration(ms) * time.Millisecond)
 			return []netip.Addr{netip.MustParseAddr("127.0.0.1")}
 		})

@@ -140,6 +140,15 @@ test("overrides", async (t) => {
   await assert.rejects(Client.fromEnv({ role: "pod", region: undefined }).encrypt("alias/app", TEXT), /region/i);
 });
 
+test("plain HTTP stays on this machine", () => {
+  for (const host of ["127.0.0.2:8200", "[::1]", "LocalHost", "host.docker.internal:8200"]) {
+    assert.doesNotThrow(() => new Client({ addr: `http://${host}`, sessionToken: "t" }));
+  }
+  for (const host of ["kms1:8200", "10.0.0.1", "127.0.0.1.example.com"]) {
+    assert.throws(() => new Client({ addr: `http://${host}`, sessionToken: "t" }), /use https/);
+  }
+});
+
 test("printing hides credentials", async () => {
   const addr = process.env.LOCKSTEP_ADDR.replace("//", "//user:hunter2@");
   const other = Client.fromEnv({ addr: [addr], sessionToken: "hunter2" });
@@ -227,7 +236,7 @@ test("a response that never ends the request times out", async (t) => {
 
 test("timeoutMs also limits a lookup", { timeout: 10_000 }, async (t) => {
   t.mock.method(dns, "lookup", freeze);
-  const mocked = new Client({ addr: "http://hung.test", sessionToken: "t", timeoutMs: 200, retryForMs: 0 });
+  const mocked = new Client({ addr: "https://hung.test", sessionToken: "t", timeoutMs: 200, retryForMs: 0 });
   await assert.rejects(mocked.call("POST", "/v1/random"), { code: "unavailable", message: /timed out/ });
 });
 

@@ -645,6 +645,9 @@ class Node {
       throw new TypeError("set LOCKSTEP_ADDR to the nodes' URLs, separated by commas, such as " +
         "https://kms1.example.com:8200");
     }
+    if (url.protocol === "http:" && !/^(localhost|host\.docker\.internal|127(\.\d+){3}|\[::1\])$/.test(url.hostname)) {
+      throw new TypeError(`http://${url.host} would send credentials over the network in clear text: use https://`);
+    }
 
     this.index = index;
     this.host = url.hostname.replace(/^\[|\]$/g, "");

@@ -200,6 +200,12 @@ class Settings(Case):
             for path in (huge.name, "/dev/zero"):
                 self.assertRaisesRegex(ValueError, "LOCKSTEP_CACERT.*too large", Client.from_env, cacert=path)
 
+    def test_plain_http_stays_on_this_machine(self):
+        for host in ("127.0.0.2:8200", "[::1]", "LocalHost", "host.docker.internal:8200"):
+            Client.from_env(addr=[f"http://{host}"]).close()
+        for host in ("kms1:8200", "10.0.0.1", "127.0.0.1.example.com"):
+            self.assertRaisesRegex(ValueError, "use https", Client.from_env, addr=[f"http://{host}"])
+
     def test_printing_hides_credentials(self):
         addr = os.environ["LOCKSTEP_ADDR"].replace("//", "//user:hunter2@")
         with Client.from_env(addr=[addr], session_token="hunter2") as other:

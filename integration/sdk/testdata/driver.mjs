@@ -10,8 +10,8 @@ const client = Client.fromEnv();
 if (process.env.SLOW_LOOKUP_MS) {
   const { lookup } = dns;
   let queue = Promise.resolve(); // Real lookups also wait for a thread.
-  dns.lookup = (host, ...rest) => {
-    if (host === "hung.test") return;
+  dns.lookup = (_, ...rest) => {
+    if (process.env.SLOW_LOOKUP_MS === "0") return;
     queue = queue.then(() => sleep(Number(process.env.SLOW_LOOKUP_MS))).then(() => lookup("127.0.0.1", ...rest));
   };
 }

@@ -12,6 +12,7 @@ import contextlib
 import copy
 import functools
 import http.client
+import ipaddress
 import json
 import math
 import os
@@ -441,6 +442,13 @@ class _Request:
     connect_timeout: float
 
 
+def _is_this_machine(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host in ("localhost", "host.docker.internal")
+
+
 class _Node:
     """One address with its idle connections. Threads share those without a lock, because each change is atomic."""
 
@@ -455,6 +463,8 @@ class _Node:
         if not valid:  # The address is omitted, because it may contain a password.
             raise ValueError("set LOCKSTEP_ADDR to the nodes' URLs, separated by commas, such as "
                              "https://kms1.example.com:8200")
+        if url.scheme == "http" and not _is_this_machine(self.host):
+            raise ValueError(f"http://{self.host} would send credentials over the network in clear text: use https://")
 
         self.prefix = url.path.rstrip("/")
         self.url = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{self.prefix}"

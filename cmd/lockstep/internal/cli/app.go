@@ -8,6 +8,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
+	"github.com/lockstep-kms/lockstep/internal/dial"
 )
 
 // defaultAddr is where the first node of 'lockstep dev' listens.
@@ -247,6 +249,11 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 	}
 	if err := a.checkOneCluster(); err != nil {
 		return client.Config{}, err
+	}
+	for _, addr := range addrs { // The client skips this check for commands that have their own transport.
+		if u, err := url.Parse(addr); err == nil && dial.CheckPrivate(u) != nil {
+			return client.Config{}, AsUsageError(dial.CheckPrivate(u))
+		}
 	}
 	s.warn.Do(func() {
 		if warning := a.mismatch(); warning != "" {
