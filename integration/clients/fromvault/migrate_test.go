@@ -161,8 +161,7 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 	before := v.names()
 	v.run(t, false, "lockstep migrate vault --dry-run", "lists 1 difference", "NOT CONVERGENT", "NO HMACS", "--hmac")
 	for way, flags := range map[string]string{"wrapped": " --hmac", "export": "", "backup": ""} {
-		v.run(t, false, "lockstep migrate vault --rsa-decrypt inbox --by "+way+" --prefix "+way+flags+
-			" --no-version-keys",
+		v.run(t, false, "lockstep migrate vault --rsa-decrypt inbox --by "+way+" --prefix "+way+flags,
 			"shop.orders aes256-gcm96 3 moved, tested", "NOT CONVERGENT", "use only version 2", "lists 1 difference")
 		for _, p := range all {
 			for n := 1; n <= p.LatestVersion; n++ {
@@ -201,18 +200,19 @@ func TestHMACKeysFollowInALaterRun(t *testing.T) {
 		checkHMACs(t, p, n, "later")
 		checkVerifies(t, p, n, "later")
 	}
-	v.run(t, true, "lockstep migrate vault --dry-run --no-version-keys", "such as alias/later-v1. They keep working")
+	v.run(t, true, "lockstep migrate vault --dry-run", "such as alias/later-v1. They keep working")
 }
 
 func TestOlderVersionsAreAlsoKeysOfTheirOwn(t *testing.T) {
 	v := newTransit(t)
 	p := v.create(keysutil.PolicyRequest{Name: "split", KeyType: keysutil.KeyType_ED25519}, 2)
-	v.run(t, true, "lockstep migrate vault --by export --hmac", "also a separate key that ends in -vN")
+	v.run(t, true, "lockstep migrate vault --by export --hmac --version-keys", "also a separate key that ends in -vN")
 	checkVerifies(t, p, 1, "split")
 	checkVerifies(t, p, 1, "split-v1")
 	checkHMACs(t, p, 1, "split-hmac-v1")
-	v.run(t, true, "lockstep migrate vault --no-version-keys --prefix one-; ! lockstep key describe alias/one-split-v1")
-	v.run(t, true, "lockstep key create --alias alias/busy-split-v1; lockstep migrate vault --prefix busy-",
+	v.run(t, true, "lockstep migrate vault --prefix one-; ! lockstep key describe alias/one-split-v1")
+	v.run(t, true, "lockstep key create --alias alias/busy-split-v1; "+
+		"lockstep migrate vault --version-keys --prefix busy-",
 		"Version 1 is not copied to the separate key alias/busy-split-v1")
 }
 

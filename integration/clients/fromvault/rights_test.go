@@ -174,7 +174,8 @@ func (w *rightsWorld) move() error {
 			w.remarks[r.Name] = r.Review
 		}
 	}
-	m.Run(`lockstep migrate vault --hmac; mkdir bin; ln -s "$0" bin/lockstep; PATH=$PWD/bin:$PATH sh access.sh`, env...)
+	m.Run(`lockstep migrate vault --hmac --version-keys; mkdir bin; ln -s "$0" bin/lockstep; `+
+		`PATH=$PWD/bin:$PATH sh access.sh`, env...)
 	out, failure := w.cluster.Shell(w.t, verifyCommand+" -o json | jq .differences", env...)
 	if strings.Contains(out, "new draft") || err == nil && failure != nil {
 		w.t.Errorf("--verify after a complete move: %v: %s", failure, out)

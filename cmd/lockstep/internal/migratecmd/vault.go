@@ -32,7 +32,7 @@ type vaultOptions struct {
 	files, only, rsaSignKeys, rsaDecryptKeys     []string
 	accepted                                     []string
 	copyHMACKeys, copyRetiredVersions, dryRun    bool
-	noVersionKeys, verify                        bool
+	versionKeys, verify                          bool
 }
 
 // vaultOutcome is the result of migrating one transit key.
@@ -142,8 +142,8 @@ The following cause exit status 1 only with the flags shown:
 
 		"with --by wrapped: also copy HMAC keys, which pass through this machine in plaintext. With --by export or "+
 			"backup: also store each HMAC key as a separate key, NAME-hmac")
-	f.BoolVar(&o.noVersionKeys, "no-version-keys", false,
-		"do not create separate keys (NAME-vN) for older versions of signing, RSA and HMAC keys")
+	f.BoolVar(&o.versionKeys, "version-keys", false,
+		"also copy each older version of a signing, RSA or HMAC key to a separate key, NAME-vN")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
 	f.BoolVar(&o.verify, "verify", false, "compare keys, secrets and access rules with Vault; change nothing")

@@ -13,8 +13,8 @@ import (
 )
 
 // A transit key becomes one or more keys in the cluster, its targets. NAME has all versions, except that below level 3
-// an asymmetric or HMAC key holds only one. Each older version of such a key is also the key NAME-vN, which is the only
-// way for the REST and AWS APIs to reach it.
+// an asymmetric or HMAC key holds only one. On request, each older version of such a key is also the key NAME-vN,
+// which is the only way for the REST and AWS APIs to reach it.
 
 // vaultTarget is a key in the cluster and the range of versions to import into it.
 type vaultTarget struct {
@@ -89,7 +89,7 @@ func (m *vaultMigration) makesHMACKey(k *vaultKey) bool {
 
 // makesVersionKeys reports whether older versions become keys of their own.
 func (m *vaultMigration) makesVersionKeys() bool {
-	return !m.level.hasWholeKeys() || !m.noVersionKeys && m.targetMount == kms.TransitMount
+	return !m.level.hasWholeKeys() || (m.versionKeys && m.targetMount == kms.TransitMount)
 }
 
 // planTargets returns the keys to create in the cluster for the transit key k. The first has k's name.
@@ -257,7 +257,7 @@ func (m *vaultMigration) noteLayout(k *vaultKey, targets []vaultTarget, o *vault
 	switch {
 	case isWhole && slices.ContainsFunc(targets, func(t vaultTarget) bool { return t.isCopy }):
 		o.addNote("Each older version N is also a separate key that ends in -vN, for the REST and AWS APIs. The "+
-			"state and minimum versions of %s do not affect those keys. --no-version-keys skips them.", t.alias)
+			"state and minimum versions of %s do not affect those keys.", t.alias)
 	case !isWhole && !k.isSymmetric() && k.firstVersion(m.copyRetiredVersions) < k.Latest:
 		o.addWarning("Below cluster level 3, a signing, RSA or HMAC key has only its newest version. Each older " +
 			"version N becomes a separate key, NAME-vN, which clients must request by that name. After the upgrade " +

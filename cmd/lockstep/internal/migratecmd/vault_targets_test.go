@@ -36,7 +36,7 @@ func TestDryRunKnowsWhatEachLevelTakes(t *testing.T) {
 		level     int
 		key, want string
 	}{
-		{3, `"type":"ed25519"`, "[alias/a alias/a-v1] 2"},
+		{3, `"type":"ed25519"`, "[alias/a] 2"},
 		{2, `"type":"ed25519"`, "[alias/a alias/a-v1] 2"},
 		{2, `"type":"aes256-gcm96"`, "[alias/a] 2"},
 		{3, `"type":"ed25519","derived":true,"kdf":"hkdf_sha256"`, "[alias/a] 2"},
