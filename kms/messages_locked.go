@@ -45,6 +45,14 @@ type (
 	ListLockedKeysAnswer struct {
 		Keys       []LockedKey `json:"keys"`
 		NextMarker string      `json:"next_marker,omitempty"`
+		// Faults lists the stored policies of any kind that give unintended access. Release 9 leaves it out.
+		Faults []PolicyFault `json:"faults,omitzero"`
+	}
+
+	// PolicyFault is a part of a stored policy that would be refused today.
+	PolicyFault struct {
+		ARN   string `json:"arn"`   // of the key, managed policy, user, group or role that has the policy
+		Fault string `json:"fault"` // what is wrong, and how to correct it
 	}
 
 	// LockedKey is a key that is locked or may become locked. A key is locked if nobody can change its policy.

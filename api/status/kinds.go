@@ -477,6 +477,9 @@ var (
 		taking("requests deletions")
 	RejectedDeletions = kind(Problem, "approvals", "approvals are off, but {deletions} cannot proceed",
 		"see 'lockstep approval list', and cancel them with 'lockstep approval disable'").taking("deletions")
+	policyFault = kind(Problem, "policy_fault", "{arn}: {message}",
+		"correct the policy. If it is a trust policy, then run 'lockstep role revoke-sessions ROLE'").
+		taking("arn message")
 	OpenTrust = kind(Reminder, "open_trust", "role {role}: {message}",
 		"restrict it with 'lockstep role trust {role} FILE', then run 'lockstep role revoke-sessions {role}'").
 		taking("role message")

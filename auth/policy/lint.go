@@ -231,6 +231,9 @@ func (l *linter) checkConditions(m *jsonField) {
 			}
 			for _, v := range key.value.list() {
 				l.checkVariables(&v)
+				if fault := implausibleTime(op.name, key.name, v.text); fault != "" {
+					l.warn(v.offset, fault)
+				}
 			}
 		}
 		switch {

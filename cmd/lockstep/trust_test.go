@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 func TestRoleFromIssuerAndSubject(t *testing.T) {
@@ -14,24 +16,10 @@ func TestRoleFromIssuerAndSubject(t *testing.T) {
 	root.gets(2, "role create ci --issuer "+gitHub, "subject")
 	root.gets(2, "role create ci"+from+"a --subject=", "empty")
 	root.gets(2, "role create ci --trust -"+from+"a", "not both")
-	doctor := func() (int, bool) {
-		status, out, _ := lockstep(t, root.env, "", "doctor")
-		return status, strings.Contains(out, "role ci: The trust policy lets in")
-	}
-	before, _ := doctor()
-	root.gets(0, "role create ci --claim-tag id=repository_id"+from+"repo:acme*", "Warning: The trust policy lets in")
-	if status, warns := doctor(); !warns || status != before {
-		t.Errorf("doctor warns: %t, and exits with %d instead of %d", warns, status, before)
-	}
+	root.gets(1, "role create ci"+from+"repo:acme*", "The trust policy lets in")
+	root.does("role create ci --claim-tag id=repository_id" + from + "repo:acme@11/*")
 	root.gets(0, "role trust ci"+from+"repo:acme/a:${x},y --subject repo:acme/b:*", `"repo:acme/a:${$}{x},y"`)
-	if _, warns := doctor(); warns {
-		t.Error("doctor warns about a restricted role")
-	}
-	root.gets(0, "role trust ci"+from+"repo:*@11/*", "repo:OWNER@ID/REPO@ID:*")
-	root.does("role trust ci" + from + "repo:acme@11/*")
-	if _, warns := doctor(); warns {
-		t.Error("doctor warns about a subject with IDs")
-	}
+	root.gets(1, "role trust ci"+from+"repo:*@11/*", "repo:OWNER@ID/REPO@ID:*")
 	root.gets(0, "role trust ci --issuer "+gitHub+"/ --subject u1,u2", "repeat --subject")
 	root.does("oidc-provider create https://id.example.com/ --client-id lockstep")
 	root.gets(0, "role trust ci --issuer https://id.example.com --subject u1", "id.example.com/:sub")
@@ -39,6 +27,37 @@ func TestRoleFromIssuerAndSubject(t *testing.T) {
 	root.gets(0, "role get ci", "id=repository_id")
 	if out := root.does("role update ci --claim-tag="); strings.Contains(out, "CLAIM TAGS") {
 		t.Errorf("the claim tags remain:\n%s", out)
+	}
+}
+
+func TestDoctorNamesFaultyPolicies(t *testing.T) {
+	a := newApprovers(t)
+	a.input = `{"Statement":{"Effect":"Allow","Principal":{"AWS":"111122223333"},"Action":"sts:AssumeRole"}}`
+	a.does("role create ci --trust -")
+	if _, out, _ := lockstep(t, a.env, "", "doctor"); strings.Contains(out, "role/ci") {
+		t.Errorf("got %s, want no finding for the role", out)
+	}
+
+	a.world.EditRole(t, a.world.Catalog.View().Accounts("", 1)[0].ID, "ci", func(role *kms.Identity) {
+		role.Trust = strings.Replace(role.Trust, "111122223333", "*", 1)
+		role.Inline = map[string]string{"old": `{"Statement":{"Effect":"Allow","Action":"*","Resource":"*",` +
+			`"Condition":{"DateLessThan":{"aws:EpochTime":1893456000000}}}}`}
+	})
+
+	for _, command := range []string{"doctor", "operator locked-keys"} {
+		_, out, _ := lockstep(t, a.env, "", strings.Fields(command)...)
+		for _, want := range []string{"role/ci", "lets in users and roles of every account", "Inline policy old"} {
+			if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+				t.Errorf("%s: got %s, want %q", command, out, want)
+			}
+		}
+	}
+}
+
+func TestCommandsRefusePlainHTTPToAnotherMachine(t *testing.T) {
+	root := newRoot(t)
+	for _, command := range []string{"whoami", "status", "operator unseal"} {
+		root.gets(2, command+" --addr http://kms.invalid:8200", "clear text: use https://")
 	}
 }
 

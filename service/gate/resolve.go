@@ -310,19 +310,6 @@ func (r *Request) ownerOf(arn string) string {
 	return account
 }
 
-// ParsePolicy compiles a policy document. A syntax error has the code CodeMalformedPolicy.
-func ParsePolicy(kind policy.Kind, document kms.PolicyDocument) (*policy.Document, error) {
-	d, err := policy.Parse(kind, string(document))
-	if err == nil {
-		return d, nil
-	}
-	var at *policy.SyntaxError
-	if !errors.As(err, &at) {
-		return nil, err
-	}
-	return nil, kms.Errorf(kms.CodeMalformedPolicy, "The policy is malformed at line %d, column %d: %s", at.Line, at.Column, at.Message)
-}
-
 // NotFound replaces catalog.ErrNotFound with a CodeNotFound error that has the given message. It returns other errors
 // unchanged.
 func NotFound(err error, format string, args ...any) error {

@@ -2,7 +2,6 @@ package iam_test
 
 import (
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 
@@ -87,17 +86,4 @@ func TestClaimTags(t *testing.T) {
 	admin(kms.OpUpdateRole, update(mapping), kms.CodeInvalidTag)
 	admin(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "new", AssumeRolePolicyDocument: trust, ClaimTags: mapping,
 		Tags: map[string]string{"JOB": "shop"}}, kms.CodeInvalidTag)
-}
-
-func TestOpenTrustIsReportedAndLogged(t *testing.T) {
-	log := servicetest.NewLogCapture()
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{Logger: slog.New(log)})
-	open := servicetest.WebTrust(servicetest.AliceID, "https://gitlab.com", `{"StringLike":{"ISSUER:sub":"*"}}`)
-	w.NewRole(t, "ci", open, "")
-	a, err := w.Do(w.Alice, kms.OpUpdateAssumeRolePolicy,
-		&kms.UpdateAssumeRolePolicyRequest{Name: "ci", PolicyDocument: open})
-	lines := fmt.Sprint(log.Lines("00000000-0000-4000-8000-000000000000"))
-	if err != nil || len(a.(*kms.RoleAnswer).Warnings) != 1 || strings.Count(lines, "open trust policy") != 2 {
-		t.Error(a, err, lines)
-	}
 }

@@ -337,7 +337,7 @@ func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (
 			return nil, kms.Errorf(kms.CodeDeleteConflict, "The %s %s cannot be deleted yet: %s first.", s.noun, old.Name, left)
 		}
 		c := &gate.Change{Event: s.noun + ".deleted", Answer: &kms.Empty{}}
-		if err := releaseName(r, c, &old.Identity); err != nil {
+		if err := endDerivedSessions(r, c, &old.Identity); err != nil {
 			return nil, err
 		}
 		if usage := r.View.IDs().ClientUsage(old.Account, old.ID); old.KMIP != nil && r.View.Has(usage) {
@@ -426,9 +426,11 @@ func parseDocument(r *gate.Request, key string, kind policy.Kind, document kms.P
 		}
 		return kms.Errorf(kms.CodeLimitExceeded, "The %s can have at most %d non-space characters.", field, limit)
 	}
-	_, err := gate.ParsePolicy(kind, document)
-	if err == nil {
-		r.NoteDocument(key, document)
+	parsed, err := gate.ParsePolicy(kind, document)
+	if err != nil {
+		return err
 	}
-	return err
+
+	r.NoteDocument(key, document)
+	return gate.RefuseFaults(parsed, nil)
 }

@@ -139,7 +139,7 @@ func TestAWSOperations(t *testing.T) {
 	carl := w.NewCarl(t)
 	w.PutPolicy(t, "user/", "carl", servicetest.Permit("kms:*", "*"))
 	w.Must(t, w.Alice, kms.OpCreateRole,
-		&kms.CreateRoleRequest{Name: "carl", AssumeRolePolicyDocument: servicetest.TrustPolicy("*")})
+		&kms.CreateRoleRequest{Name: "carl", AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.AliceID)})
 	policy := w.Must(t, w.Alice, kms.OpCreatePolicy,
 		&kms.CreatePolicyRequest{Name: "carl", PolicyDocument: servicetest.AllowAll}).(*kms.PolicyAnswer).Policy.ARN
 	issuer := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL,
@@ -234,7 +234,7 @@ func TestTagsOfPoliciesAndIssuers(t *testing.T) {
 	w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary,
 		&kms.PutBoundaryRequest{Name: "carl", PermissionsBoundary: policy})
 	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r",
-		AssumeRolePolicyDocument: servicetest.TrustPolicy("*"), PermissionsBoundary: policy})
+		AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.AliceID), PermissionsBoundary: policy})
 	w.Must(t, w.Alice, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "g"})
 	w.Must(t, w.Alice, kms.OpAttachGroupPolicy, &kms.AttachPolicyRequest{Name: "g", PolicyARN: policy})
 	e := w.Must(t, w.Alice, kms.OpListEntitiesForPolicy,

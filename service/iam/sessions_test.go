@@ -46,7 +46,8 @@ func TestWhoMayAssume(t *testing.T) {
 	w.NewRole(t, "bob", trust(both, servicetest.IAMARN(servicetest.BobID, "user/b")), "")
 	w.NewRole(t, "session", trust(only, servicetest.IAMARN(servicetest.AliceID, "root"),
 		`{"StringLike":{"sts:RoleSessionName":"ci-*"}}`), "")
-	w.NewRole(t, "refuses", servicetest.Policy(`{"Effect":"Allow","Action":"sts:*","Principal":{"AWS":"*"}}`,
+	w.NewRole(t, "refuses", servicetest.Policy(`{"Effect":"Allow","Action":"sts:*","Principal":{"AWS":"*"},`+
+		`"Condition":{"Null":{"aws:PrincipalArn":"false"}}}`,
 		`{"Effect":"Deny","Action":"sts:*","Principal":{"AWS":"`+servicetest.IAMARN(servicetest.AliceID,
 			"user/able")+`"}}`), "")
 	check := func(what string, who servicetest.Credentials, role string, q kms.AssumeRoleRequest, code kms.Code) {

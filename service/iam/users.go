@@ -178,18 +178,20 @@ func createRole(r *gate.Request, q *kms.CreateRoleRequest) (*gate.Change, error)
 	if err != nil {
 		return nil, err
 	}
-	logOpenTrust(r, c, i)
+	if err := checkTrustDenials(r, i, ""); err != nil {
+		return nil, err
+	}
 	return c, checkClaimTags(r, i, nil)
 }
 
-// logOpenTrust logs the warnings about a new trust policy, because responses of the AWS API have no field for them.
-func logOpenTrust(r *gate.Request, c *gate.Change, i *kms.Identity) {
-	c.AnswerAfter = func() any { // A change may be planned several times, but is applied once.
-		for _, warning := range policy.OpenTrust(i.Trust) {
-			r.Logger.WarnContext(r.Ctx, "open trust policy", "role", i.ARN(r.Partition), "warning", warning)
-		}
-		return c.Answer
+// checkTrustDenials refuses a role's new trust policy if it adds a Deny that applies to nobody.
+func checkTrustDenials(r *gate.Request, i *kms.Identity, oldTrust string) error {
+	parsed, err := policy.Parse(policy.TrustPolicy, i.Trust)
+	if err != nil {
+		return err
 	}
+	old, _ := policy.Parse(policy.TrustPolicy, oldTrust) // A new role has none.
+	return gate.RefuseIdleDenials(r, parsed, old, i.ARN(r.Partition))
 }
 
 func listRoles(r *gate.Request, q *kms.ListRequest) (any, error) {
@@ -234,10 +236,10 @@ func checkTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) error {
 
 func updateTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) (*gate.Change, error) {
 	return editIdentity(r, role, q.Name, "role.trust_changed", func(c *gate.Change, i *kms.Identity) error {
+		old := i.Trust
 		i.Trust = string(q.PolicyDocument)
 		c.Answer = identityAnswer(r, i)
-		logOpenTrust(r, c, i)
-		return nil
+		return checkTrustDenials(r, i, old)
 	})
 }
 

@@ -261,7 +261,7 @@ func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transi
 	if err := allowTagNewKey(r, k, gate.Facts{Tags: q.Tags}); err != nil {
 		return nil, err
 	}
-	document, err := newPolicy(r, k, q.Policy, q.BypassPolicyLockoutSafetyCheck)
+	document, err := newPolicy(r, k, q.Policy, nil, q.BypassPolicyLockoutSafetyCheck)
 	if err != nil {
 		return nil, err
 	}

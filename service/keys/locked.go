@@ -44,7 +44,8 @@ var allowAllPolicy = sync.OnceValue(func() *policy.Document {
 	return d
 })
 
-// lockSearch holds the state of one page of the search for keys whose policy can no longer be changed.
+// lockSearch holds the state of one page of the search for keys whose policy can no longer be changed. The search reads
+// every stored policy, and so also finds their faults.
 type lockSearch struct {
 	r      *gate.Request
 	effort int
@@ -53,6 +54,17 @@ type lockSearch struct {
 	compiled   map[string]*policy.Document
 	candidates []*auth.Principal // identities of the account being searched, root first
 	found      []kms.LockedKey
+	faults     []kms.PolicyFault
+}
+
+func (s *lockSearch) isFull() bool {
+	return s.effort >= maxLockedEffort || len(s.found)+len(s.faults) >= lockedPageSize
+}
+
+// page returns what was found. The next page begins after the key with the given ID.
+func (s *lockSearch) page(at kms.Scope, last [16]byte) *kms.ListLockedKeysAnswer {
+	marker := at.Account + "/" + at.Region + "/" + hex.EncodeToString(last[:])
+	return &kms.ListLockedKeysAnswer{Keys: s.found, Faults: s.faults, NextMarker: marker}
 }
 
 func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) {
@@ -63,12 +75,19 @@ func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	s := &lockSearch{r: r, compiled: map[string]*policy.Document{}, found: []kms.LockedKey{}}
+	s := &lockSearch{r: r, compiled: map[string]*policy.Document{}, found: []kms.LockedKey{},
+		faults: []kms.PolicyFault{}}
 	regions := slices.Sorted(maps.Keys(r.View.KeyRegions()))
 	v := r.View
 	for page := v.Accounts("", lockedPageSize); len(page) > 0; page = v.Accounts(page[len(page)-1].ID, lockedPageSize) {
 		for _, account := range page {
 			s.candidates = nil
+			if account.ID > from.Account {
+				s.searchIdentities(account.ID)
+				if s.isFull() {
+					return s.page(kms.Scope{Account: account.ID}, [16]byte{}), nil
+				}
+			}
 			for _, region := range regions {
 				at := kms.Scope{Account: account.ID, Region: region}
 				if at.Account < from.Account || (at.Account == from.Account && region < from.Region) {
@@ -78,13 +97,12 @@ func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) 
 					after = [16]byte{}
 				}
 				if last := s.search(at, after); last != nil {
-					marker := at.Account + "/" + region + "/" + hex.EncodeToString(last.Raw[:])
-					return &kms.ListLockedKeysAnswer{Keys: s.found, NextMarker: marker}, nil
+					return s.page(at, last.Raw), nil
 				}
 			}
 		}
 	}
-	return &kms.ListLockedKeysAnswer{Keys: s.found}, nil
+	return &kms.ListLockedKeysAnswer{Keys: s.found, Faults: s.faults}, nil
 }
 
 func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
@@ -110,7 +128,7 @@ func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
 				s.found = append(s.found, kms.LockedKey{ARN: k.ARN, Lock: lock, KeyState: k.StateAt(s.r.LogNow()),
 					DeletionDate: deletionDate(s.r, &k.Key)})
 			}
-			if s.effort++; s.effort >= maxLockedEffort || len(s.found) == lockedPageSize {
+			if s.effort++; s.isFull() {
 				return k
 			}
 		}
@@ -128,6 +146,8 @@ func (s *lockSearch) lockOf(k *catalog.Key) kms.Lock {
 	if d == nil {
 		return kms.LockNow
 	}
+	s.noteFaults(k.Scope.Account, k.ARN, "", d)
+
 	put := kms.OpPutKeyPolicy
 	sure := s.anybodyMay(put, k, d, nil)
 	if sure && s.anybodyMay(put, k, d, endOfTime) {

@@ -69,7 +69,8 @@ func parseKeyPolicyName(r *gate.Request, member, name string) error {
 // must exist. Unless bypass is set, the policy must also let the caller or the account's root change it again.
 // newPolicy returns the document, or "" for the account's default policy. See
 // https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
-func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass bool) (string, error) {
+func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, old *policy.Document, bypass bool) (
+	string, error) {
 	if document == "" {
 		return "", nil
 	}
@@ -78,6 +79,12 @@ func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass 
 		return "", err
 	}
 	if err := checkPrincipals(r, parsed); err != nil {
+		return "", err
+	}
+	if err := gate.RefuseFaults(parsed, old); err != nil {
+		return "", err
+	}
+	if err := gate.RefuseIdleDenials(r, parsed, old, ""); err != nil {
 		return "", err
 	}
 	if !bypass {
@@ -168,7 +175,7 @@ func putKeyPolicy(r *gate.Request, q *kms.PutKeyPolicyRequest) (*gate.Change, er
 		return nil, err
 	}
 	changed := k.Key
-	document, err := newPolicy(r, &changed, q.Policy, q.BypassPolicyLockoutSafetyCheck)
+	document, err := newPolicy(r, &changed, q.Policy, k.Policy.Document.Policy(), q.BypassPolicyLockoutSafetyCheck)
 	if err != nil {
 		return nil, err
 	}

@@ -130,7 +130,7 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	if err := allowTagNewKey(r, &replica, gate.Facts{}); err != nil {
 		return nil, err
 	}
-	document, err := newPolicy(r, &replica, q.Policy, q.BypassPolicyLockoutSafetyCheck)
+	document, err := newPolicy(r, &replica, q.Policy, nil, q.BypassPolicyLockoutSafetyCheck)
 	if err != nil {
 		return nil, err
 	}

@@ -200,10 +200,12 @@ func (a *account) addRoles() {
 	for role := range strings.FieldsSeq(roleNames) {
 		path, name := "/"+role[:len(role)-2], role[len(role)-2:]
 		q := &kms.CreateRoleRequest{Name: name, Path: path, Tags: a.tags(), PermissionsBoundary: a.boundary(name),
-			AssumeRolePolicyDocument: a.policy("trust of "+name, func(bool) string {
-				return a.principal(false) + `,"Action":` + a.list(trustActions)
-			})}
+			AssumeRolePolicyDocument: st.TrustPolicy(st.AliceID)}
+		trust := a.policy("trust of "+name, func(bool) string {
+			return a.principal(false) + `,"Action":` + a.list(trustActions)
+		})
 		a.root.Must(a.t, kms.OpCreateRole, q)
+		a.EditRole(a.t, st.AliceID, name, func(i *kms.Identity) { i.Trust = string(trust) }) // It may have faults.
 		a.PutPolicy(a.t, "role/", name, a.policy(fmt.Sprint("role ", name, " ", q.Tags), a.identityElements))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -199,6 +200,31 @@ func (w *World) NewRole(t testing.TB, name string, trust, document kms.PolicyDoc
 		MaxSessionDuration: new(43200)})
 	w.PutPolicy(t, "role/", name, document)
 	return IAMARN(AliceID, "role/"+name)
+}
+
+// EditRole changes the record of a role without any check, as an earlier release may have stored it.
+func (w *World) EditRole(t testing.TB, account, name string, edit func(*kms.Identity)) {
+	t.Helper()
+	r, err := w.Gate.Background(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Release()
+
+	_, err = r.Commit(t.Context(), func() (*gate.Change, error) {
+		old, err := r.View.Identity(account, kms.IdentityKey(kms.TypeRole, name))
+		if err != nil {
+			return nil, err
+		}
+		role, ids := old.Identity, r.View.IDs()
+		edit(&role)
+		event := r.ResourceEvent("EditRole", kms.Scope{Account: account}, "AWS::IAM::Role", role.ARN(r.Partition))
+		c := &gate.Change{Event: "role.updated", Audit: []*audit.Record{event}}
+		return c, c.Put(r, ids.Identity(account, role.Key()), &role, ids.IdentitiesOf(account, role.Type))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // Assume calls AssumeRole, with a default session name if the request has none.

@@ -46,11 +46,11 @@ func (a commands) readTrust(ctx context.Context, t trustFlags, file string) (kms
 			a.Warn(fmt.Sprintf("Warning: %q is trusted as one subject. To trust several, repeat --subject.", subject))
 		}
 	}
-	document := webTrust(provider, t.subjects)
-	for _, warning := range policy.OpenTrust(document) {
-		a.Warn("Warning: " + warning)
+	document := kms.PolicyDocument(webTrust(provider, t.subjects))
+	if open := policy.OpenTrust(string(document)); open != nil { // A node of release 9 would store it.
+		return "", kms.Errorf(kms.CodeMalformedPolicy, "%s", open[0])
 	}
-	return kms.PolicyDocument(document), nil
+	return document, nil
 }
 
 func (a commands) findProvider(ctx context.Context, issuer string) (*kms.OIDCProviderEntry, error) {

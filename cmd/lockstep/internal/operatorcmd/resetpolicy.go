@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -83,7 +84,9 @@ these statuses:
   expiring     the key becomes locked after a date in the policy
   conditional  the policy can be changed only if a condition is met, such as a required source address or tag
 
-To restore the default policy of a listed key, run 'lockstep operator reset-key-policy'.`,
+To restore the default policy of a listed key, run 'lockstep operator reset-key-policy'.
+
+The command also lists the stored policies that give unintended access, and that would be refused today.`,
 		Example: "  lockstep operator locked-keys",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -94,14 +97,18 @@ To restore the default policy of a listed key, run 'lockstep operator reset-key-
 			if err != nil {
 				return err
 			}
-			return a.Print(&kms.ListLockedKeysAnswer{Keys: all}, func(w io.Writer) {
-				if len(all) == 0 {
+			return a.Print(all, func(w io.Writer) {
+				if len(all.Keys) == 0 {
 					fmt.Fprintln(w, "Every key can be managed.")
-					return
+				} else {
+					cli.Row(w, "KEY", "LOCK", "STATE")
 				}
-				cli.Row(w, "KEY", "LOCK", "STATE")
-				for _, k := range all {
+				for _, k := range all.Keys {
 					cli.Row(w, k.ARN, string(k.Lock), string(k.KeyState))
+				}
+				for _, f := range all.Faults {
+					fmt.Fprintf(w, "\n%s has a faulty policy:\n  %s\n", cli.Cell(f.ARN),
+						strings.Join(cli.Wrap(cli.Cell(f.Fault), 78), "\n  "))
 				}
 			})
 		},

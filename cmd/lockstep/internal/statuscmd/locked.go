@@ -17,21 +17,41 @@ const (
 	maxLockedKeysNamed = 10               // how many keys 'lockstep doctor' names for each value of kms.Lock
 )
 
-// LockedKeys lists all keys whose policy lets nobody manage them. On error it also returns the keys found so far.
-func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) {
-	all := []kms.LockedKey{}
+// LockedKeys lists all keys whose policy lets nobody manage them, and the faults of all policies. Faults is nil if a
+// node did not report them. On error it also returns what was found so far.
+func LockedKeys(ctx context.Context, c *client.Client) (*kms.ListLockedKeysAnswer, error) {
+	all := &kms.ListLockedKeysAnswer{Keys: []kms.LockedKey{}, Faults: []kms.PolicyFault{}}
 	q := new(kms.ListLockedKeysRequest)
 	next := func(page *kms.ListLockedKeysAnswer) string { return page.NextMarker }
 	for page, err := range cli.Pages(ctx, c, (*client.Client).ListLockedKeys, q, &q.Marker, next) {
 		if err != nil {
 			return all, err
 		}
-		all = append(all, page.Keys...)
+		all.Keys = append(all.Keys, page.Keys...)
+		if page.Faults == nil || all.Faults == nil {
+			all.Faults = nil
+		} else {
+			all.Faults = append(all.Faults, page.Faults...)
+		}
 	}
 	return all, nil
 }
 
-// judgeLockedKeys warns about keys that nobody can manage.
+// judgeFaults warns about the stored policies that would be refused today.
+func judgeFaults(r *status.Report, all []kms.PolicyFault) {
+	if all == nil {
+		r.Skip("the faults of stored policies", "this check requires nodes that run release 10 or later")
+	}
+	for _, f := range all[:min(len(all), maxLockedKeysNamed)] {
+		r.WarnOfPolicy(f)
+	}
+	if more := len(all) - maxLockedKeysNamed; more > 0 {
+		r.WarnOfPolicy(kms.PolicyFault{ARN: text.Count(more, "more fault"),
+			Fault: "'lockstep operator locked-keys' lists them."})
+	}
+}
+
+// judgeLockedKeys warns about keys that nobody can manage, and about faulty policies.
 func judgeLockedKeys(ctx context.Context, d *doctor) error {
 	r := d.Report
 	ctx, cancel := context.WithTimeout(ctx, lockedKeysTimeout)
@@ -40,6 +60,8 @@ func judgeLockedKeys(ctx context.Context, d *doctor) error {
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("the check timed out; run 'lockstep operator locked-keys'")
 	}
+	judgeFaults(r, all.Faults)
+
 	tell := func(lock kms.Lock, which string) {
 		switch lock {
 		case kms.LockLater:
@@ -53,7 +75,7 @@ func judgeLockedKeys(ctx context.Context, d *doctor) error {
 		}
 	}
 	seen := map[kms.Lock]int{}
-	for _, k := range all {
+	for _, k := range all.Keys {
 		if seen[k.Lock]++; seen[k.Lock] > maxLockedKeysNamed {
 			continue
 		}

@@ -2,6 +2,7 @@ package statuscmd
 
 import (
 	"context"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
@@ -10,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// judgeTrust warns about roles that strangers can assume. It reads the policies itself, so it works with older nodes.
+// judgeTrust warns about roles that strangers can assume. It reads the policies itself, so it works in any account.
 func judgeTrust(ctx context.Context, r *status.Report, to *client.Client) error {
 	q := new(kms.ListRequest)
 	next := func(page *kms.ListRolesAnswer) string { return page.NextMarker }
@@ -19,8 +20,17 @@ func judgeTrust(ctx context.Context, r *status.Report, to *client.Client) error 
 			return err
 		}
 		for _, role := range page.Roles {
+			var faults []string
+			if d, err := policy.Parse(policy.TrustPolicy, role.AssumeRolePolicyDocument); err == nil {
+				faults = d.Faults()
+			}
+			for _, fault := range faults {
+				r.WarnOfPolicy(kms.PolicyFault{ARN: role.ARN, Fault: fault})
+			}
 			for _, warning := range policy.OpenTrust(role.AssumeRolePolicyDocument) {
-				r.Warn(status.OpenTrust, role.Name, warning)
+				if !slices.Contains(faults, warning) {
+					r.Warn(status.OpenTrust, role.Name, warning)
+				}
 			}
 		}
 	}
