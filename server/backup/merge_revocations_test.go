@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -260,11 +261,26 @@ func TestDeletedUserIsLockedOutUntilThatIsUndone(t *testing.T) {
 	u := w.tenants().NewAccessKey(t, "u")
 	repeated := w.repeatRevocations(lost.save()).Repeated
 	lists(t, repeated, "denied everything", "loses its sessions")
-	_, name, _ := strings.Cut(repeated[0].How, "delete its inline policy ")
+	user := slices.IndexFunc(repeated, func(d ceremony.Difference) bool { return d.What == "user" })
+	_, name, _ := strings.Cut(repeated[user].How, "delete its inline policy ")
 	before := w.encryptsAs(u)
 	w.do(kms.OpDeleteUserPolicy, &kms.DeleteInlinePolicyRequest{Name: "u", PolicyName: name})
 	if before || !w.encryptsAs(u) {
 		t.Errorf("the user encrypted before the undoing: %t", before)
+	}
+}
+
+func TestRepeatedSuspensionOfANamesakeIsListed(t *testing.T) {
+	w := newWorld(t)
+	w.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "u"})
+	w.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "u"})
+	w.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "u"})
+	lost := w.leaveBehind()
+	lost.do(kms.OpSuspendAccess, &kms.AccessRequest{Name: "user/u"})
+
+	w.repeatRevocations(lost.save())
+	if a := w.do(kms.OpListSuspensions, &kms.ListRequest{}).(*kms.ListSuspensionsAnswer); len(a.Identities) != 1 {
+		t.Errorf("got %+v, want the user", a.Identities)
 	}
 }
 

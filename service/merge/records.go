@@ -110,6 +110,9 @@ func (o overlay) put(r *gate.Request, c *gate.Change, ref fsm.Ref, body any, sco
 	if live && ref.Kind != fsm.KindAlias { // The scopes of an alias follow its target.
 		scopes = old.Scopes
 	}
+	if s, ok := body.(*kms.Suspension); ok && s.Since != 0 { // The record of a deletion has no scope.
+		scopes = []fsm.ScopeID{ids.SuspensionsOf(s.Account)}
+	}
 	if p, ok := body.(*kms.Policy); ok {
 		other, err := o.current(r, ids.Key(p.Scope, p.KeyID))
 		if other == nil {
