@@ -97,6 +97,11 @@ func TestAdviceKeepsVersionsAtRisk(t *testing.T) {
 	if len(named) != 1 || !strings.HasSuffix(named[0], ":secret/kv/a") {
 		t.Errorf("at risk: %v", named)
 	}
+	partly := w.NewUser(t, "partly", st.Policy(`{"Effect":"Allow","Action":"*","Resource":"*"}`,
+		`{"Effect":"Deny","Action":"kv:ListSecrets","Resource":"arn:aws:kv:*:*:secret/kv/hr/*"}`))
+	if a := w.Must(t, partly, kms.OpUpdateMount, tuning).(*kms.MountAnswer); a.SecretsAtRisk != nil {
+		t.Errorf("got %v, want no names for a caller who may not list all", a.SecretsAtRisk)
+	}
 	tuner := w.NewUser(t, "tuner", st.Permit("vault:*", "*"))
 	if a := w.Must(t, tuner, kms.OpUpdateMount, tuning).(*kms.MountAnswer); a.SecretsAtRisk != nil {
 		t.Errorf("a caller who may not list learns of %v", a.SecretsAtRisk)

@@ -41,6 +41,18 @@ func listFolder(r *gate.Request, q *paging.FolderRequest) (any, error) {
 	}}, nil
 }
 
+// allowPrefix authorizes a listing. A prefix does not get around a Deny on the folder that it is in. That folder needs
+// no Allow, so that a policy can be limited to some of its names.
+func allowPrefix(r *gate.Request, prefix string) error {
+	if folder := prefix[:strings.LastIndexByte(prefix, '/')+1]; folder != "" && folder != prefix {
+		err := allow(r, r.Op, folder)
+		if err != nil && (r.ExplicitlyDenied() || kms.CodeOf(err) != kms.CodeAccessDenied) {
+			return err
+		}
+	}
+	return allow(r, r.Op, prefix)
+}
+
 // readNames returns the names for one page of a listing. A folder that the caller may not list takes the place of all
 // names in it, which bounds the decisions for a page. Such folders are also in denied.
 func readNames(r *gate.Request, prefix string, p paging.Page, folders bool) (names []string, denied map[string]bool,

@@ -43,4 +43,8 @@ func TestListingsHideDeniedFolders(t *testing.T) {
 			}
 		}
 	}
+
+	user := w.NewUser(t, "inside", kms.PolicyDocument(`{"Statement":[`+all+statement("Deny", "kv/hr/")+`]}`))
+	_, err := w.Do(user, kms.OpListSecrets, &kms.ListSecretsRequest{Prefix: "kv/hr/p"})
+	st.Want(t, "a prefix in a denied folder", err, kms.CodeAccessDenied)
 }

@@ -80,7 +80,7 @@ func AllowDestroyingIn(r *gate.Request, mount string) error {
 const maxNamedAtRisk = 10
 
 // VersionsAtRisk counts the versions that the next writes of a mount's secrets destroy under the settings of m. It
-// names the first of those secrets, if the caller may list the mount.
+// names the first of those secrets, if the caller may list all of the mount.
 func VersionsAtRisk(r *gate.Request, m *kms.Mount) (count int, arns []string, err error) {
 	if err := r.TakeTurn(); err != nil {
 		return 0, nil, err
@@ -93,7 +93,7 @@ func VersionsAtRisk(r *gate.Request, m *kms.Mount) (count int, arns []string, er
 			return 0, nil, err
 		}
 		folder := &auth.Query{Action: kms.OpListSecrets.Action, Resource: ARN(r.Partition, scope, m.Path+"/"),
-			ResourceAccount: m.Account}
+			ResourceAccount: m.Account, Below: true}
 		mayList := r.Allow(folder, gate.Facts{Region: region}) == nil
 		for name := range names {
 			if in, err := view.MountOf(scope, folderOf(name)); err == nil && in.Path != m.Path {

@@ -198,7 +198,7 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 // below it. Filters are applied after paging, so a page may be short or empty.
 func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	noteFolder(r, q.Prefix)
-	if err := allow(r, r.Op, q.Prefix); err != nil {
+	if err := allowPrefix(r, q.Prefix); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, 100)
