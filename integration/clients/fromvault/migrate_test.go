@@ -195,7 +195,8 @@ func TestHMACKeysFollowInALaterRun(t *testing.T) {
 	v.run(t, true, "lockstep migrate vault --by export", "NO HMACS", "permission denied", "use only version 1")
 	v.run(t, false, "lockstep migrate vault --hmac", "permission denied")
 	v.deny("signing-key")
-	v.run(t, true, "lockstep migrate vault --hmac; ! lockstep key describe alias/later-hmac", "already here")
+	v.run(t, true, "lockstep migrate vault --hmac --version-keys; ! lockstep key describe alias/later-hmac",
+		"already here")
 	for n := 1; n <= 2; n++ {
 		checkHMACs(t, p, n, "later")
 		checkVerifies(t, p, n, "later")

@@ -144,6 +144,8 @@ The following cause exit status 1 only with the flags shown:
 			"backup: also store each HMAC key as a separate key, NAME-hmac")
 	f.BoolVar(&o.versionKeys, "version-keys", false,
 		"also copy each older version of a signing, RSA or HMAC key to a separate key, NAME-vN")
+	f.Bool("no-version-keys", false, "do not make separate keys for older versions (the default)")
+	cmd.MarkFlagsMutuallyExclusive("version-keys", "no-version-keys")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
 	f.BoolVar(&o.verify, "verify", false, "compare keys, secrets and access rules with Vault; change nothing")

@@ -39,6 +39,24 @@ func TestLoginsAreKeptOrRemarkedOn(t *testing.T) {
 	}
 }
 
+func TestRoleThatStrangersCouldAssumeIsSkipped(t *testing.T) {
+	for claim, skipped := range map[string]bool{"ref": true, "repository": false} {
+		d, r := newDraft(), &Role{Name: "ci"}
+		config := `{"role_type":"jwt","bound_audiences":["vault"],"bound_claims":{"` + claim + `":"acme/shop"}}`
+		if err := json.Unmarshal([]byte(config), &r.Config); err != nil {
+			t.Fatal(err)
+		}
+		d.Methods = []*Method{{Path: "jwt", Type: jwt, Roles: []*Role{r},
+			Config: MethodConfig{DiscoveryURL: "https://token.actions.githubusercontent.com"}}}
+
+		script := d.Script()
+		if strings.Contains(script, "role create") == skipped ||
+			strings.Contains(strings.Join(d.Remarks(), " "), "Require a subject") != skipped {
+			t.Errorf("%s: got %s, want the role skipped with a remedy: %t", claim, script, skipped)
+		}
+	}
+}
+
 func TestAnotherIssuerOfTheSameNameGetsNoRole(t *testing.T) {
 	need.Program(t, "sh")
 	const url, keys = "https://rke", "{\n\t\"keys\": [\"one\"]\r\n}\n"

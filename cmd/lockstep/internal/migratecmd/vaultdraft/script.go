@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
@@ -272,6 +273,12 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 	if obstacle := r.obstacle(m); obstacle != "" {
 		review(&r.Review, "The role is skipped, because %s.", obstacle)
 		return
+	}
+	if m.Type != appRole && m.Type != cert {
+		if open := policy.OpenTrust(compact(d.webTrust(m, r, i.name))); open != nil {
+			review(&r.Review, "The role is skipped, because Lockstep would refuse it. %s", open[0])
+			return
+		}
 	}
 	if r.Config.NamespaceSelector != "" {
 		review(&r.Review, "The namespaces that it selects by their labels are left out.")
