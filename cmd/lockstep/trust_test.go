@@ -61,6 +61,19 @@ func TestCommandsRefusePlainHTTPToAnotherMachine(t *testing.T) {
 	}
 }
 
+func TestLintFailsForWhatANodeRefuses(t *testing.T) {
+	for kind, document := range map[string]string{
+		"trust": `{"Statement":{"Effect":"Allow","Principal":"*","Action":"sts:AssumeRole"}}`,
+		"identity": `{"Statement":{"Effect":"Allow","Action":"*","Resource":"*",` +
+			`"Condition":{"DateLessThan":{"aws:CurrentTime":20991231}}}}`,
+	} {
+		status, out, _ := lockstep(t, nil, document, "policy", "lint", "--kind", kind, "-o", "json")
+		if status != 1 || !strings.Contains(out, `"severity": "error"`) {
+			t.Errorf("%s: got status %d and %s, want an error", kind, status, out)
+		}
+	}
+}
+
 func TestLintSuggestsTheKindOfATrustPolicy(t *testing.T) {
 	const trust = `{"Statement":{"Effect":"Allow","Principal":{"AWS":"111122223333"},"Action":"sts:AssumeRole"}}`
 	for _, kind := range []string{"key", "identity", "trust"} {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -86,8 +87,13 @@ func lintPolicy(file string, kind policy.Kind, text string) (problems []problem,
 		return []problem{{file, syntax.Line, syntax.Column, "error", syntax.Message}}, true
 	}
 	problems = []problem{}
+	faults := document.Faults()
 	for _, w := range policy.Lint(document, vocabulary.All()) {
-		problems = append(problems, problem{file, w.Line, w.Column, "warning", w.Message})
+		severity := "warning"
+		if slices.Contains(faults, w.Message) {
+			severity = "error"
+		}
+		problems = append(problems, problem{file, w.Line, w.Column, severity, w.Message})
 	}
-	return problems, false
+	return problems, faults != nil
 }
