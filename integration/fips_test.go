@@ -83,7 +83,8 @@ func alternate(c *testcluster.Cluster) nextClient {
 // createSpec creates a key with the given spec and usage.
 func createSpec(t *testing.T, cl *client.Client, spec kms.KeySpec, usage kms.KeyUsage) string {
 	t.Helper()
-	a, err := cl.CreateKey(background(t), &kms.CreateKeyRequest{KeySpec: spec, KeyUsage: usage})
+	// On a busy machine, the search for an RSA key's primes can outlast the client's timeout.
+	a, err := cl.CreateKey(t.Context(), &kms.CreateKeyRequest{KeySpec: spec, KeyUsage: usage}, client.NoTimeout())
 	if err != nil {
 		t.Fatalf("creating a key of %s: %v", spec, err)
 	}
