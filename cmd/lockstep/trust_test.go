@@ -52,6 +52,9 @@ func TestDoctorNamesFaultyPolicies(t *testing.T) {
 			}
 		}
 	}
+
+	a.rewrite.Store(strings.NewReplacer(`"faults"`, `"other"`)) // as a node of release 9 responds
+	a.gets(0, "operator locked-keys", "not checked for faults")
 }
 
 func TestCommandsRefusePlainHTTPToAnotherMachine(t *testing.T) {

@@ -106,6 +106,9 @@ The command also lists the stored policies that give unintended access, and that
 				for _, k := range all.Keys {
 					cli.Row(w, k.ARN, string(k.Lock), string(k.KeyState))
 				}
+				if all.Faults == nil {
+					fmt.Fprintln(w, "\nPolicies were not checked for faults, which needs nodes of release 10.")
+				}
 				for _, f := range all.Faults {
 					fmt.Fprintf(w, "\n%s has a faulty policy:\n  %s\n", cli.Cell(f.ARN),
 						strings.Join(cli.Wrap(cli.Cell(f.Fault), 78), "\n  "))

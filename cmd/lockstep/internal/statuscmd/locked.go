@@ -61,6 +61,7 @@ func judgeLockedKeys(ctx context.Context, d *doctor) error {
 		err = errors.New("the check timed out; run 'lockstep operator locked-keys'")
 	}
 	judgeFaults(r, all.Faults)
+	d.Incomplete = d.Incomplete || all.Faults == nil
 
 	tell := func(lock kms.Lock, which string) {
 		switch lock {
