@@ -21,7 +21,7 @@ func TestJSONOutputHasOnlyWarningsOnStandardError(t *testing.T) {
 		{"key rotation retire app --before 2 --yes", "", ""},
 		{"key list --usage", "", ""},
 		{"policy create reads -", reads, ""},
-		{"policy create denies -", reads + "\n" + denies, "Another policy can still allow"},
+		{"policy create denies -", reads + "\n" + denies, "overrides every other"},
 		{"encrypt app --context a=\xff", "hello", "is not UTF-8"},
 	} {
 		code, _, said := lockstep(t, root.env, tt.input, strings.Fields(tt.line+" -o json")...)

@@ -19,7 +19,7 @@ func TestVaultPolicyFile(t *testing.T) {
 		said = strings.Join(strings.Fields(said), " ")
 		for _, want := range []string{"old/ (KV version 1)", "secret/ (not enabled, so taken for KV version 2)",
 			"only to the Vault API", "again with 'lockstep policy version create POLICY FILE --set-default'",
-			"update on pki/issue/shop is left out", "can still allow secret/data/admin"} {
+			"update on pki/issue/shop is left out", "denial of secret/data/admin overrides"} {
 			if status != 0 || !strings.Contains(said, want) {
 				t.Errorf("%s: status %d, want %q: %s", line, status, want, said)
 			}
@@ -123,7 +123,7 @@ func TestVaultPolicyNamesThePermissionsThatItLacks(t *testing.T) {
 		{1, "auth/approle/role/shop/secret-id update", "iam:CreateSecretID", true},
 		{1, "a/x read;ab/x read;ac/x read;auth/team/ci/role/+/secret-id update", "iam:CreateSecretID", true},
 		{0, "secret/data/* read;auth/approle/* update", "iam:CreateSecretID", true},
-		{1, "auth/approle/role/shop/secret-id deny;auth/kubernetes/role/* update", "iam:CreateSecretID", false},
+		{0, "auth/approle/role/shop/secret-id deny;auth/kubernetes/role/* update", "iam:CreateSecretID", false},
 	} {
 		said := root.translates(c.status, fmt.Sprint("policy create p", i), strings.Split(c.rules, ";")...)
 		if strings.Contains(said, c.mentions) != c.want {

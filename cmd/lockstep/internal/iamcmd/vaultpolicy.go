@@ -50,9 +50,13 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 		}
 		mounts = append(mounts, m.Path+"/ ("+name+")")
 	}
+	none := "auth/token/ or sys/tools/"
+	if len(t.Denials) > 0 {
+		none = "the paths that it denies"
+	}
 	a.Remark(fmt.Sprintf("The Vault policy was translated for %s. Its permissions apply only to the Vault API, in %s. "+
 		"After you enable or change a mount, translate the file again with 'lockstep policy version create "+
-		"POLICY FILE --set-default'.", cmp.Or(strings.Join(mounts, ", "), "auth/token/ or sys/tools/"),
+		"POLICY FILE --set-default'.", cmp.Or(strings.Join(mounts, ", "), none),
 		cmp.Or(d.Region, "every region")))
 	for _, remark := range t.Remarks {
 		a.Warn("Warning: " + remark)
@@ -65,12 +69,12 @@ func (a commands) readManagedPolicy(ctx context.Context, file string) (kms.Polic
 			"--to decrypt' for their readers, and '--to encrypt' for their writers. For a role, use '--role NAME'.")
 	}
 
-	overlap := "Attached policies add up. Unlike in Vault, a denial or a more specific path in one does not limit " +
-		"another, so put overlapping rules in one file."
 	if len(t.Denials) > 0 {
-		a.Warn(overlap + " Another policy can still allow " + strings.Join(t.Denials, ", ") + ".")
+		a.Warn("The denial of " + strings.Join(t.Denials, ", ") + " overrides every other attached policy. Unlike in " +
+			"Vault, that includes a more specific path, so put exceptions in this file.")
 	} else {
-		a.Remark(overlap)
+		a.Remark("Attached policies add up. Unlike in Vault, only a denial in one limits another, and a more " +
+			"specific path with fewer capabilities does not.")
 	}
 	return kms.PolicyDocument(t.Document), nil
 }

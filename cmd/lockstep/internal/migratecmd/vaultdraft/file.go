@@ -69,16 +69,16 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 		d.addImplicitMount(r)
 	}
 
-	t, found := drafter{d, d.areas(), nil}, newDifferences()
+	t, found := drafter{Draft: d, areas: d.areas(), hasDenials: true}, newDifferences()
 	for _, r := range rules {
 		t.checkFileRule(r, found)
 	}
 
-	documents := pack(t.statements(rules))
-	if len(documents) > 1 { // Release 7 accepted a file that fits without the outer mounts.
+	documents, fit := t.fileDocuments(rules)
+	if !fit { // Release 7 accepted a file that fits without the outer mounts.
 		result.Remarks = d.dropOuterMounts()
 		t.areas = d.areas()
-		if documents = pack(t.statements(rules)); len(documents) != 1 {
+		if documents, fit = t.fileDocuments(rules); !fit || documents == nil {
 			return nil, errTooLong
 		}
 	}
@@ -89,12 +89,12 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	}
 	if !usable || documents == nil {
 		return nil, errors.New(strings.Join(append([]string{"grants nothing on keys or secrets. Skip it if it " +
-			"only lets a token manage itself, which needs no policy. A denial needs the rule that it limits in the " +
-			"same file."}, result.Remarks[:min(3, len(result.Remarks))]...), " "))
+			"only lets a token manage itself, which needs no policy."},
+			result.Remarks[:min(3, len(result.Remarks))]...), " "))
 	}
 
 	for _, a := range t.areas[:len(d.Mounts)] {
-		if len((&drafter{d, []area{a}, nil}).statements(rules)) > 0 {
+		if len((&drafter{Draft: d, areas: []area{a}}).statements(rules)) > 0 {
 			result.Mounts = append(result.Mounts, a.Mount)
 		}
 		if a.Path == kms.TransitMount {
@@ -105,6 +105,12 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	lines, _ := json.MarshalIndent(documents[0], "", "  ") // A Document has only strings.
 	result.Document = string(lines)
 	return result, nil
+}
+
+// fileDocuments returns the statements of a file as one document, or as none if it has none.
+func (d *drafter) fileDocuments(rules []rule) (documents []*Document, fit bool) {
+	all := append(d.denials(rules), d.statements(rules)...)
+	return pack(all), fits(all...)
 }
 
 // dropOuterMounts removes the implicit mounts that contain another mount, and returns a remark on each.

@@ -74,7 +74,8 @@ func TestTranslateFile(t *testing.T) {
 			mounts = append(mounts, m.Path)
 		}
 		if strings.Join(mounts, " ") != c.mounts || len(got.Remarks) != min(len(c.remark), 1) ||
-			!strings.Contains(strings.Join(got.Remarks, ""), c.remark) || strings.Contains(got.Document, "Deny") {
+			!strings.Contains(strings.Join(got.Remarks, ""), c.remark) ||
+			strings.Contains(got.Document, "Deny") != strings.Contains(c.rules, "deny") {
 			t.Errorf("%s: %+v", c.rules, got)
 		}
 
@@ -84,7 +85,7 @@ func TestTranslateFile(t *testing.T) {
 		}
 		d.Mounts = append(d.Mounts, Mount{Path: "kv", Engine: KV}, Mount{Path: "pki_int", Engine: KV},
 			Mount{Path: "team", Engine: KV})
-		tr := drafter{d, d.areas(), nil}
+		tr := drafter{Draft: d, areas: d.areas()}
 		for want, requests := range map[bool]string{true: c.allowed, false: c.refused} {
 			for request := range strings.FieldsSeq(requests) {
 				capability, path, _ := strings.Cut(request, ":")
@@ -93,6 +94,65 @@ func TestTranslateFile(t *testing.T) {
 					t.Errorf("%s: %s is allowed: %t", c.rules, request, !want)
 				}
 			}
+		}
+	}
+}
+
+func TestDenialLimitsOtherPolicies(t *testing.T) {
+	for _, c := range []struct{ denying, allowed, refused string }{
+		{"secret/data/prod/* deny", "read:secret/data/dev/a read:secret/metadata/prod/a",
+			"read:secret/data/prod/a create:secret/data/prod/a update:secret/data/prod/a/b"},
+		{"secret/data/prod/* deny; secret/data/prod/public/* read; secret/data/prod/public/key deny",
+			"read:secret/data/prod/public/a",
+			"update:secret/data/prod/public/a read:secret/data/prod/public/key read:secret/data/prod/a"},
+		{"+/+/prod/* deny", "read:secret/data/dev/prod/a", "read:secret/data/prod/a list:secret/metadata/prod/"},
+		{"secret/metadata/prod deny", "list:secret/metadata/dev/", "list:secret/metadata/prod/"},
+	} {
+		file, migration := newFileDraft(), newFileDraft()
+		migration.Mounts = append(migration.Mounts, Mount{Path: "secret", Engine: KV})
+		var translated, drafted []*policy.Document
+		for _, rules := range []string{c.denying, "secret/* create,read,update,list"} {
+			got, err := file.TranslateFile(fileOf(rules))
+			if err != nil {
+				t.Fatalf("%s: %v", rules, err)
+			}
+			document, _ := policy.Parse(policy.IdentityPolicy, got.Document)
+			translated = append(translated, document)
+
+			blocks, _ := parseRules(fileOf(rules))
+			documents, _ := migration.translate(blocks, nil, false)
+			drafted = append(drafted, parseAll(t, documents)...)
+		}
+
+		tr := drafter{Draft: migration, areas: migration.areas()}
+		secret := tr.areas[len(migration.Mounts)-1]
+		for want, requests := range map[bool]string{true: c.allowed, false: c.refused} {
+			for request := range strings.FieldsSeq(requests) {
+				capability, path, _ := strings.Cut(request, ":")
+				q := probe{capability, path}
+				byFiles, byDrafts := tr.allowsHere(translated, secret, q), tr.allowsHere(drafted, secret, q)
+				if byFiles != want || byDrafts != want {
+					t.Errorf("%s: %s: files allow it: %t, drafts: %t, want %t", c.denying, request, byFiles, byDrafts,
+						want)
+				}
+			}
+		}
+	}
+}
+
+func TestDraftedDenialKeepsItsExceptions(t *testing.T) {
+	long := "secret/data/" + strings.Repeat("x", 70)
+	for rules, path := range map[string]string{
+		"was/* deny; was/pub/* read":                             "was/pub/a",
+		"secret/* deny;" + repeated(91, "secret/data/%s%d read"): long + "90",
+	} {
+		d := newDraft()
+		blocks, _ := parseRules(fileOf(rules))
+		documents, remarks := d.translate(blocks, nil, false)
+		tr := drafter{Draft: d, areas: d.areas()}
+		i := slices.IndexFunc(tr.areas, func(a area) bool { return strings.HasPrefix(path, a.Path) })
+		if !tr.allowsHere(parseAll(t, documents), tr.areas[i], probe{"read", path}) {
+			t.Errorf("%.40s: %s is refused: %.300q", rules, path, remarks)
 		}
 	}
 }
@@ -157,7 +217,7 @@ func TestFileIsRefused(t *testing.T) {
 		`{"path": {"old/*": {"capabilities": ["read"]}}`:      "not a valid Vault policy",
 		broad + fileOf("old/{{identity.entity.name}} deny"):   "has a template",
 		fileOf(repeated(91, "secret/data/%s%d read")):         "more than one managed policy",
-		fileOf("old/a deny; auth/token/renew-self update"):    "grants nothing",
+		fileOf("auth/token/renew-self update"):                "grants nothing",
 		fileOf("team/data/kv/* read"):                         "does not cover the nested mount",
 		fileOf("pki/* read,update; database/creds/shop read"): "pki/* is left out",
 		strings.Repeat(`path "a" {`, maxPolicyBrackets+1):     "too large",

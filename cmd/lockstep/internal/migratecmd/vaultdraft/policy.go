@@ -8,10 +8,10 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// Policy is the equivalent of one of Vault's policies, for a token that has no other.
+// Policy is the equivalent of one of Vault's policies.
 type Policy struct {
 	Name     string      `json:"name"`
-	Document *Document   `json:"draft,omitempty"`           // nil if it allows nothing on keys or secrets
+	Document *Document   `json:"draft,omitempty"`           // nil if it allows and denies nothing
 	More     []*Document `json:"draft_continued,omitempty"` // what does not fit into one managed policy
 	Review   []string    `json:"review,omitempty"`          // where the draft differs from the original
 
@@ -62,11 +62,15 @@ type drafter struct {
 	*Draft
 	areas []area
 	tags  map[string]string // the session tags of the probes
+	// hasDenials says that the result of denials is in the same document, so that no Allow needs to except them.
+	hasDenials bool
 }
 
-// translate returns the documents for a token with some blocks of policies, and the remarks of their check.
-func (d *Draft) translate(blocks []rule, claimTags map[string]string) (documents []*Document, remarks []string) {
-	rules, found, t := combine(blocks), newDifferences(), drafter{d, d.areas(), nil}
+// translate returns the documents for a token with some blocks of policies, and the remarks of their check. If
+// the blocks are all that the token has, there is no other policy for their denials to limit.
+func (d *Draft) translate(blocks []rule, claimTags map[string]string, areAll bool) (
+	documents []*Document, remarks []string) {
+	rules, found, t := combine(blocks), newDifferences(), drafter{Draft: d, areas: d.areas()}
 	if len(rules) > maxRules {
 		return nil, []string{fmt.Sprintf("The draft grants no permissions, because the policy has more than %d paths.",
 			maxRules)}
@@ -75,6 +79,9 @@ func (d *Draft) translate(blocks []rule, claimTags map[string]string) (documents
 		t.checkRule(r, found)
 	}
 	statements := t.statements(rules)
+	if !areAll {
+		statements = append(statements, t.fittingDenials(rules, found)...)
+	}
 	for _, a := range t.areas {
 		own := slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return !r.pattern.overlaps(a.whole) })
 		if len(own) > 0 {
@@ -112,7 +119,7 @@ func (d *Draft) PolicyARNs(p Policy) (arns []string) {
 func (d *Draft) writePolicy(s *script, p *Policy) {
 	var documents []*Document
 	rules, claimTags := d.bind(d.firstRoleWith(p), p.rules)
-	if documents, p.Review = d.translate(rules, claimTags); p.err != nil {
+	if documents, p.Review = d.translate(rules, claimTags, false); p.err != nil {
 		review(&p.Review, "The policy cannot be read: %v.", p.err)
 	}
 	s.section("Policy "+p.Name, p.Review)
@@ -167,7 +174,7 @@ func (d *Draft) roleDocuments(r *Role) []*Document {
 	}
 	blocks, r.ClaimTags = d.bind(r, blocks)
 	r.reviewClaimTags()
-	documents, remarks := d.translate(blocks, r.ClaimTags)
+	documents, remarks := d.translate(blocks, r.ClaimTags, true)
 	for _, remark := range remarks {
 		review(&r.Review, "%s", remark)
 	}

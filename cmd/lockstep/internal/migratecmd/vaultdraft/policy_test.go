@@ -96,7 +96,7 @@ func TestRights(t *testing.T) {
 	} {
 		d := newDraft()
 		d.Methods = []*Method{{Path: "ci", Type: appRole}}
-		r, tr := roleWith(d, c.rules), drafter{d, d.areas(), nil}
+		r, tr := roleWith(d, c.rules), drafter{Draft: d, areas: d.areas()}
 		documents := parseAll(t, d.roleDocuments(r))
 		for want, requests := range map[bool]string{true: c.allowed, false: c.refused} {
 			for request := range strings.FieldsSeq(requests) {
@@ -131,7 +131,7 @@ func TestRightsStayInTheirMounts(t *testing.T) {
 	// The cluster has a mount that Vault lacks, and has two mounts in the other version of KV.
 	d.Mounts = []Mount{{Path: "kv", Engine: KV}, {Path: "old", Engine: KVVersion1, IsVersion2Here: true}, d.Mounts[0],
 		{Path: "secret", Engine: KVVersion1}}
-	tr := drafter{d, d.areas(), nil}
+	tr := drafter{Draft: d, areas: d.areas()}
 	for i, path := range []string{"kv/data/a", "old/a", "secret/data/a", "secret/a"} {
 		if got := tr.allowsHere(documents, tr.areas[i], probe{"read", path}); got != (i == 2) {
 			t.Errorf("%s is allowed: %t", path, got)
@@ -144,7 +144,7 @@ func TestRightsStayInTheirRegion(t *testing.T) {
 	documents := parseAll(t, d.roleDocuments(roleWith(d, "secret/* read,update")))
 	for region, want := range map[string]bool{d.Region: true, "eu-west-1": false} {
 		d.Region = region
-		tr := drafter{d, d.areas(), nil}
+		tr := drafter{Draft: d, areas: d.areas()}
 		if tr.allowsHere(documents, tr.areas[0], probe{"read", "secret/data/a"}) != want {
 			t.Errorf("allowed in %s: %t", region, !want)
 		}
@@ -180,7 +180,7 @@ func TestCheckFindsWrongDrafts(t *testing.T) {
 			blocks = append(blocks, p.rules...)
 		}
 		documents := wrong.roleDocuments(roleWith(wrong, c.drafted))
-		usable := (&drafter{d, d.areas(), nil}).check(combine(blocks), documents, found)
+		usable := (&drafter{Draft: d, areas: d.areas()}).check(combine(blocks), documents, found)
 		if got := strings.Join(found.remarks(), " "); !strings.Contains(got, c.remark) ||
 			usable == strings.Contains(c.remark, "also allow") {
 			t.Errorf("%s: usable %t, %s", c.rules, usable, got)

@@ -55,9 +55,12 @@ func candidates(rules []rule, capability string) (all []candidate) {
 }
 
 // exceptions returns the patterns that take a capability away from some of the paths of all[i].
-func exceptions(all []candidate, i int, capability string, paths pattern) (found []pattern) {
+func (d *drafter) exceptions(all []candidate, i int, capability string, paths pattern) (found []pattern) {
 	for j, c := range all {
 		if c.rule.allows(capability) && c.rule.limits == nil || !c.paths.overlaps(paths) {
+			continue
+		}
+		if d.hasDenials && c.rule.isDenial() {
 			continue
 		}
 		wins := j < i
@@ -84,7 +87,7 @@ func (d *drafter) statements(rules []rule) (list []Statement) {
 				if !a.guarded.overlap(capability, c.paths) {
 					continue
 				}
-				except := exceptions(all, i, capability, c.paths.and(a.whole))
+				except := d.exceptions(all, i, capability, c.paths.and(a.whole))
 				for _, m := range a.nestedAt(c.paths) {
 					except = append(except, m.outerPaths)
 				}
@@ -92,6 +95,10 @@ func (d *drafter) statements(rules []rule) (list []Statement) {
 			}
 		}
 	}
+	return mergeAll(list)
+}
+
+func mergeAll(list []Statement) []Statement {
 	return merge(merge(merge(list, opEquals, capabilityKey), opLike, pathKey), opLike, numberedPathKey)
 }
 

@@ -63,7 +63,7 @@ func TestRandomTemplatesNeverAllowMore(t *testing.T) {
 		if strings.Contains(fmt.Sprint(r.Review), "would also allow") {
 			t.Fatalf("%s: %q", rules, r.Review)
 		}
-		tr := drafter{d, d.areas(), map[string]string{"alias.name": name(), "ns": name()}}
+		tr := drafter{Draft: d, areas: d.areas(), tags: map[string]string{"alias.name": name(), "ns": name()}}
 		vault := newDraft()
 		roleWith(vault, strings.NewReplacer("<name>", tr.tags["alias.name"], "<metadata.ns>", tr.tags["ns"]).
 			Replace(rules))
