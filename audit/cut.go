@@ -3,6 +3,8 @@ package audit
 import (
 	"slices"
 	"strconv"
+
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 const (
@@ -20,11 +22,17 @@ const (
 // therefore loses the ends of its longest values first. It exceeds its usual limit if its names need that. Only escapes
 // can make a request's names too large for a record. Names with escapes are then shortened, and as the last resort left
 // out. An array loses the ends of its longest entries, and then its last entries.
-type encoder struct{ cut bool }
+type encoder struct {
+	cut bool
+	// typed says that the pairs being written may have a secret access key in place of a name. Elsewhere such text is a
+	// true name, such as the subject of a token.
+	typed bool
+}
 
 // appendText appends s as a JSON string of at most limit encoded bytes between the quotes, including any cutMark.
 func (e *encoder) appendText(b []byte, s string, limit int) []byte {
 	start := len(b)
+	s = redact.Tokens(s)
 	b, whole := appendOpenText(b, s, limit)
 	if !whole {
 		e.cut = true
@@ -50,6 +58,8 @@ func (e *encoder) appendValue(b []byte, p *Pair, room int) []byte {
 		return append(b, p.Value...)
 	case p.document:
 		return e.appendText(b, p.Value, min(maxDocument, room-len(`""`)))
+	case e.typed:
+		return e.appendText(b, redact.Text(p.Value), min(maxText, room-len(`""`)))
 	default:
 		return e.appendText(b, p.Value, min(maxText, room-len(`""`)))
 	}
@@ -107,7 +117,7 @@ func (e *encoder) appendObject(b []byte, m map[string]string, room int) []byte {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		if b = appendWhole(append(appendWhole(b, k), ':'), m[k]); len(b)-start >= usual {
+		if b = appendWhole(append(appendWhole(b, k), ':'), redact.Tokens(m[k])); len(b)-start >= usual {
 			members := make([]Pair, len(keys))
 			for i, k := range keys {
 				members[i] = Document(k, m[k])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 // Size limits for the caller-supplied parts of a record, in encoded bytes. An escaped character takes six bytes.
@@ -228,7 +229,9 @@ func (r *Record) appendWithin(b []byte, limit int) (line []byte, sizes [3]int) {
 	b = append(b, `,"userIdentity":`...)
 	b = r.Identity.appendJSON(b, e)
 	b = append(b, `,"requestParameters":`...)
+	e.typed = r.ReadOnly || r.ErrorCode != "" // A change that succeeds has stored its names.
 	b = pairs(b, 0, r.Parameters)
+	e.typed = false
 	b = append(b, `,"responseElements":`...)
 	b = pairs(b, 1, r.Response)
 	if len(r.Resources) > 0 {
@@ -237,7 +240,11 @@ func (r *Record) appendWithin(b []byte, limit int) (line []byte, sizes [3]int) {
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = r.Resources[i].appendJSON(b, e)
+			resource := r.Resources[i]
+			if r.ErrorCode != "" { // It may not exist, and be named by a secret.
+				resource.ARN = redact.Text(resource.ARN)
+			}
+			b = resource.appendJSON(b, e)
 		}
 		b = append(b, ']')
 	}

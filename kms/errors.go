@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 // Code is the stable name of a refusal or failure. Codes are part of the public API: they are spelled the same in every
@@ -195,9 +197,10 @@ type Error struct {
 	cause       error
 }
 
-// Errorf returns an Error with a formatted message.
+// Errorf returns an Error with a formatted message. It redacts what looks like a secret, because a message may quote
+// one that was typed in place of a name.
 func Errorf(code Code, format string, args ...any) *Error {
-	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+	return &Error{Code: code, Message: redact.Text(fmt.Sprintf(format, args...))}
 }
 
 // ReasonBusy is the Reason of a throttled request that the node refused because it had no capacity left. The request

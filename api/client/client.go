@@ -233,7 +233,7 @@ func New(c Config) (*Client, error) {
 	for i, addr := range c.Addrs {
 		u, err := url.Parse(addr)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return nil, fmt.Errorf("client: %q is not an http or https URL", addr)
+			return nil, fmt.Errorf("client: %q is not an http or https URL", dial.WithoutUser(addr))
 		}
 		if err := dial.CheckPrivate(u); err != nil && c.HTTP == nil { // Another transport may be a tunnel.
 			return nil, fmt.Errorf("client: %w", err)

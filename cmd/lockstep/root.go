@@ -48,7 +48,7 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 	if err == nil {
 		return 0
 	}
-	message := cli.HideShares(cli.OneLine(err))
+	message := cli.HideSecrets(cli.OneLine(err))
 	last := nonblock.ExitWriter(s.Err) // The process must exit even if nothing reads its standard error.
 	if cli.IsUsageError(err) || !errors.As(err, new(runError)) {
 		fmt.Fprintf(last, "lockstep: %s (see '%s --help')\n", message, cmd.CommandPath())

@@ -1,5 +1,5 @@
 // Package redact defines the types that hold secrets inside messages. Programs use these types through their aliases in
-// package kms.
+// package kms. It also finds secrets in text.
 package redact
 
 import (

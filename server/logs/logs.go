@@ -4,6 +4,7 @@ package logs
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"math"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/internal/nonblock"
 	"github.com/lockstep-kms/lockstep/internal/trace"
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 // Config configures the node's log on standard error.
@@ -40,7 +42,7 @@ func New(c Config, node string, given *slog.Logger, w io.Writer) *Logs {
 		l.levels[component] = levelOf(level)
 	}
 	// logHandler does the filtering, so this handler accepts every level.
-	all := &slog.HandlerOptions{Level: slog.Level(math.MinInt)}
+	all := &slog.HandlerOptions{Level: slog.Level(math.MinInt), ReplaceAttr: hideTokens}
 	switch {
 	case given != nil:
 		l.handler, l.level = given.Handler(), slog.Level(math.MinInt)
@@ -51,6 +53,16 @@ func New(c Config, node string, given *slog.Logger, w io.Writer) *Logs {
 	}
 	l.handler = l.handler.WithAttrs([]slog.Attr{slog.String("node", node)})
 	return l
+}
+
+// hideTokens redacts a secret that a caller has sent in place of a name.
+func hideTokens(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindString {
+		a.Value = slog.StringValue(redact.Tokens(a.Value.String()))
+	} else if err, ok := a.Value.Any().(error); ok {
+		a.Value = slog.StringValue(redact.Tokens(fmt.Sprint(err)))
+	}
+	return a
 }
 
 func levelOf(name string) (level slog.Level) {

@@ -171,7 +171,16 @@ func (a *App) FlagOrEnv(flag, variable, fallback string) string {
 
 // Addrs returns the nodes' URLs.
 func (a *App) Addrs() []string {
-	return profile.SplitAddrs(a.FlagOrEnv(a.addr, "LOCKSTEP_ADDR", defaultAddr))
+	return splitAddrs(a.FlagOrEnv(a.addr, "LOCKSTEP_ADDR", defaultAddr))
+}
+
+// splitAddrs drops user names and passwords, which no client sends, so that no command prints or stores them.
+func splitAddrs(list string) []string {
+	all := profile.SplitAddrs(list)
+	for i, addr := range all {
+		all[i] = dial.WithoutUser(addr)
+	}
+	return all
 }
 
 // CheckOutput rejects an invalid --output value. Connect does the same check, so only a command that does not connect

@@ -62,7 +62,9 @@ func (a *App) loadStored() *stored {
 	return s
 }
 
-func (a *App) givenAddrs() string { return cmp.Or(a.addr, a.Env("LOCKSTEP_ADDR")) }
+func (a *App) givenAddrs() string {
+	return strings.Join(splitAddrs(cmp.Or(a.addr, a.Env("LOCKSTEP_ADDR"))), ",")
+}
 
 // ownProfile returns the profile if the command talks to none but the profile's addresses. Otherwise it returns an
 // empty profile.

@@ -8,7 +8,7 @@ import (
 func TestHideSharesInAnyLayout(t *testing.T) {
 	for _, group := range []string{"qpzry9", "qpzry9 ", "QPZRY9-", "qpzryo "} {
 		message := `invalid argument "lockstep1` + strings.Repeat(group, 15) + `"`
-		if got := HideShares(message); strings.Contains(strings.ToLower(got), "qpzry") {
+		if got := HideSecrets(message); strings.Contains(strings.ToLower(got), "qpzry") {
 			t.Errorf("got %q, want no part of the share", got)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 // describeAwaited returns clauses that say for how long sites may serve from the state before a change.
@@ -48,7 +49,7 @@ func (a *App) printLeftBehind(addrs []string) {
 
 // Say prints a remark to standard error, in lines that fit a terminal.
 func (a *App) Say(text string) {
-	fmt.Fprintln(a.Err, strings.Join(Wrap(Cell(a.Aim(text)), helpWidth), "\n"))
+	fmt.Fprintln(a.Err, strings.Join(Wrap(Cell(redact.Text(a.Aim(text))), helpWidth), "\n"))
 }
 
 // SayAwaited names the nodes and sites that may still serve without a change.

@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/callers"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 // maxLines limits each list of an explanation, so that it fits one screen.
@@ -32,6 +33,9 @@ func judgeCallers(ctx context.Context, d *doctor) error {
 func ExplainCaller(ctx context.Context, a *cli.App, name string) error {
 	if cli.HasShare(name) { // The name would be written to the audit log.
 		return cli.UsageErrorf("the argument of --caller is a key share, not a name")
+	}
+	if redact.Tokens(name) != name {
+		return cli.UsageErrorf("the argument of --caller is a token, not a name: use its access key ID or accessor")
 	}
 	e, err := callers.Explain(a.Resolver(ctx), name)
 	if err != nil {
