@@ -175,7 +175,7 @@ var privileges = []privilege{
 		[]string{"service/catalog", "service/gate", "service/service.go", "service/keys/schedule/schedule.go",
 			"service/keys/usage.go", "service/operator/rekey.go", "service/operator/reseal.go", "server/accounts.go",
 			"server/arrival.go", "server/keystores.go", "server/metrics.go", "server/parts.go", "server/sponsor.go",
-			"server/kmip.go:knowsKMIPClient",
+			"server/kmip.go:knowsKMIPClient", "server/ceremonies/collect.go:Seal", "server/ceremonies/collect.go:Open",
 			"server/watch.go", "server/anchor/anchor.go", "server/backup/backup.go", "server/backup/staged.go",
 			"server/limits.go"},
 	},

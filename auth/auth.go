@@ -43,6 +43,7 @@ type Principal struct {
 	Operator    bool              // belongs to the operator account, so it may be granted lockstep:* actions
 	Tags        map[string]string // aws:PrincipalTag
 	Refs        []Ref             // the records that define this identity and its permissions
+	Holder      policy.Holder     // tells the user, or the session's role, apart from others of its name
 
 	Identity  []Policy // identity policies
 	Boundary  *Policy  // permissions boundary; nil if there is none
@@ -74,7 +75,7 @@ func (p *Principal) Complete(limits []Policy) {
 
 // caller returns the principal in the form that policies match against.
 func (p *Principal) caller() policy.Caller {
-	c := policy.Caller{Account: p.Account, ARN: p.ARN, RoleARN: p.Role, Federated: p.Federated}
+	c := policy.Caller{Account: p.Account, ARN: p.ARN, RoleARN: p.Role, Federated: p.Federated, Holder: p.Holder}
 	switch p.Type {
 	case kms.TypeRoot:
 		c.Kind = policy.Root

@@ -38,7 +38,7 @@ try:
 except ImportError as missing:
     sys.exit(f"read_backup: {missing}; install python3-cbor2 and python3-cryptography")
 
-NEWEST_LEVEL = 6
+NEWEST_LEVEL = 10
 SEAL_CONFIG, KEY, MATERIAL, ALIAS, SECRET, SECRET_VALUE, KMIP_OBJECT = 1, 6, 7, 8, 21, 22, 29
 Fields = dict[int, Any]
 Row = tuple[str, str, str, str, str]

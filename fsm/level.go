@@ -15,7 +15,7 @@ import (
 // data of that level. A node of the first release stops too, because it does not know KindLevel.
 const (
 	FirstLevel  = 1
-	NewestLevel = 6 // the highest level that this release supports
+	NewestLevel = 10 // the highest level that this release supports
 )
 
 // LevelID returns the id of the record that marks a format level as reached.

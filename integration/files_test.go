@@ -359,8 +359,8 @@ func TestEveryFileOfADataDirectoryIsListed(t *testing.T) {
 	says(t, c, true, "operator seal")
 	n.Stop()
 
-	// Other tests make these: TestHSMByThePage, and those of a rejoin.
-	unseen := []string{"auto-unseal.stopped", "set-aside.json", "left-behind-*/"}
+	// Other tests make these: TestHSMByThePage, TestSharesGoOnlyToKnownAddresses, and those of a rejoin.
+	unseen := []string{"auto-unseal.stopped", "addresses.json", "set-aside.json", "left-behind-*/"}
 	unchecked := []string{"lock", "audit.state", "before-restore/*"} // fsck ignores them, because no start needs them.
 	var listed []string
 	for _, row := range regexp.MustCompile(`(?m)^//\t(\S+)`).FindAllStringSubmatch(table, -1) {
@@ -404,7 +404,7 @@ func TestPaperShares(t *testing.T) {
 	says(t, c, true, "operator unseal", "unsealed")
 	says(t, c, true, "operator unseal", "1, 2, 3, 4, 5 (of 5)")
 
-	says(t, c, false, "operator snapshot merge "+c.Shares[0][:60], "stat [key share]: no such file")
+	says(t, c, false, "operator snapshot merge "+c.Shares[0][:60], "stat [redacted]: no such file")
 	says(t, c, false, "operator unseal "+c.Shares[0], "put quotes around")
 
 	c.Shares[1] = c.Shares[1][:36] + "1" + c.Shares[1][37:]

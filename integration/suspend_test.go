@@ -67,14 +67,18 @@ func startOffboarding(t *testing.T) *offboarding {
 	o.Callers = map[string]caller{"root": basic(c.AccessKeyID, c.SecretAccessKey)}
 	o.keyID = o.key(`{}`)
 	o.do("root", "POST /v1/aliases", `{"name":"alias/app","target_key_id":%s}`, o.keyID)
+	o.createProviders()
+	o.createRole("shared")
+	o.createRole("chained")
+	return o
+}
+
+func (o *offboarding) createProviders() {
 	o.do("root", "POST /v1/oidc-providers", `{"url":%s,"client_id_list":["lockstep"],"jwks":%s}`,
 		o.issuer.URL(), o.issuer.Keys())
 	o.do("root", "POST /v1/trust-anchors", `{"name":"machines","certificate":%s,"mappings":[
 		{"role":"shared","common_name":"machine-*"}, {"role":"role-leaves","common_name":"role-leaves"},
 		{"role":"role-stays","common_name":"role-stays"}]}`, o.ca.pem())
-	o.createRole("shared")
-	o.createRole("chained")
-	return o
 }
 
 // createRole creates a role that trusts every way to sign in. Its logins at the Vault API get stored tokens.

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -24,8 +25,8 @@ import (
 
 // TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
 // under load. No crypto call to a running node fails, no acknowledged key is lost, and the nodes' states stay equal.
-// If the old release lacks a level, that is then taken, after which the old release can neither join nor return.
-// Otherwise a key version is retired, and every node is rolled back. The commands come from docs/deploy/upgrades.md.
+// From the last release, a key version is also retired, and every node is rolled back once. The new level is then
+// taken, after which the old release can neither join nor return. The commands are from docs/deploy/upgrades.md.
 // Recent releases are also upgraded with the leader first, which that page does not advise.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
@@ -45,6 +46,9 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	backups, withBackups := t.TempDir(), release >= 5
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before,
 		Config: func(_ int, cfg *config.Node) {
+			if release == released.Last {
+				cfg.VaultListen = freeport.Addr(t)
+			}
 			if withBackups {
 				cfg.Backup.Schedule, cfg.Backup.To = 24*time.Hour, backups
 			}
@@ -55,8 +59,11 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		}})
 	u := &upgrade{t: t, c: c, key: createKey(t, c.Client(), "under load"), loads: map[*testcluster.Node]*load{}}
 	var ofFirstVersion []byte
-	if release >= level.Newest {
+	var apps *applications
+	if release == released.Last {
 		ofFirstVersion = u.rotate()
+		apps = u.newApplications()
+		apps.setUp(c.Nodes[0])
 	}
 
 	order := append(c.Followers(), c.Leader())
@@ -70,8 +77,13 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	u.role()
 	for i, n := range order {
 		u.swapBinary(n, now)
-		if i == 0 && release < level.Newest {
+		if i == 0 {
 			u.checkMixed(n, release)
+		}
+		if apps != nil {
+			apps.work("with " + n.Name + " upgraded")
+			apps.replaceIdentities(n)
+			apps.work("replaced at " + n.Name)
 		}
 		if i == 0 && leaderFirst {
 			u.lead(n) // The restart has cost it the leadership, and the old nodes are to follow a new one.
@@ -88,11 +100,13 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	u.checkFolderReport(order[0], release, 2)
 	u.swapBinary(order[0], now)
 	u.checkFolderReport(order[0], release, 3)
-	if release >= level.Newest { // There is no higher level to raise to.
-		u.follow("Upgrading", 1) // Finalizing changes nothing.
+	if apps != nil {
 		u.rollBackAfterRetirement(order, before, ofFirstVersion)
-		u.end()
-		return
+		apps.work("after a rollback")
+		for _, n := range order {
+			u.swapBinary(n, now)
+		}
+		apps.wantNamedByDoctor()
 	}
 	// A restarted node serves before the leader has recorded its release.
 	awaitLevel := func(due bool) {
@@ -108,7 +122,8 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		t.Errorf("holding the level: %s", said)
 	}
 	awaitLevel(true)
-	back := fmt.Sprintf("every node can return to release %d until level %d is finalized", release, release+1)
+	next := level.Next(uint32(release))
+	back := fmt.Sprintf("every node can return to release %d until level %d is finalized", next-1, next)
 	if said := u.follow("Upgrading", 0); !strings.Contains(said, back) || !strings.Contains(said, "TAKEN FROM") {
 		t.Errorf("before the level is taken: %s", said)
 	}
@@ -117,6 +132,12 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		t.Errorf("taking the level: %s", said)
 	}
 	u.progress("at the new level")
+	if apps != nil {
+		apps.work("at the new level")
+		if apps.tokenIsAccessKey(c.Nodes[0]) {
+			t.Error("at the new level, the token of an AppRole login is still the access key")
+		}
+	}
 	for _, n := range c.Nodes {
 		s, err := u.taggedSession(n)
 		if err != nil {
@@ -235,7 +256,8 @@ func (u *upgrade) taggedSession(n *testcluster.Node) (*kms.SessionAnswer, error)
 func (u *upgrade) checkMixed(n *testcluster.Node, release int) {
 	u.t.Helper()
 	ctx := background(u.t)
-	runs := fmt.Sprintf("runs release %d (%s)", release, testcluster.Commits[release][:12])
+	// The test's builds have their commit as their version, so only their level names them.
+	runs := fmt.Sprintf("runs release %d (%s)", min(release, 6), testcluster.Commits[release][:12])
 	if _, err := n.Client().TakeLevel(ctx); kms.CodeOf(err) != kms.CodeConflict ||
 		!strings.Contains(err.Error(), runs) {
 		u.t.Errorf("taking the level beside nodes of release %d: %v", release, err)

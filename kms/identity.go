@@ -37,6 +37,13 @@ type Identity struct {
 
 	Trust      string `cbor:"14,keyasint,omitempty"` // a role's trust policy, which says who may assume the role
 	MaxSession int32  `cbor:"15,keyasint,omitempty"` // maximum duration of a role's sessions, in seconds
+	// Bindings are those of Trust; see Policy.Bindings.
+	Bindings map[string]string `cbor:"29,keyasint,omitempty"`
+	// StrictTags makes Trust refuse a token whose session tags it does not allow. Otherwise the login drops the tags.
+	StrictTags bool `cbor:"30,keyasint,omitempty"`
+	// Predecessor is the unique ID of the name's previous user or role, "none" or "unknown". It is "" for an identity
+	// that was created below level 10.
+	Predecessor string `cbor:"31,keyasint,omitempty"`
 	// ClaimTags maps the keys of session tags to the claims of a web identity token that supply their values.
 	ClaimTags map[string]string `cbor:"28,keyasint,omitempty"`
 	// Generation is copied into each session of a role. Changing it revokes all existing sessions.

@@ -15,10 +15,13 @@ type Suspension struct {
 	Schema  uint8  `cbor:"0,keyasint"` // always 1
 	Account string `cbor:"1,keyasint"`
 	Issuer  string `cbor:"2,keyasint,omitempty"` // "" for a user or role
-	Name    string `cbor:"3,keyasint"`           // the subject at Issuer, or else an Identity.Key
+	Name    string `cbor:"3,keyasint"`           // the subject at Issuer ("" for all), or else an Identity.Key
 	// Generation is copied into new sessions. Each suspension raises it, which ends all earlier sessions.
 	Generation int64 `cbor:"4,keyasint"`
 	Since      int64 `cbor:"5,keyasint,omitempty"` // Unix milliseconds; 0 unless the name is suspended now
+	// FirstID and LastID are the unique IDs of the first and the last user or role of this name that was deleted.
+	FirstID string `cbor:"6,keyasint,omitempty"`
+	LastID  string `cbor:"7,keyasint,omitempty"`
 }
 
 // Values of AccessIdentity.Type.

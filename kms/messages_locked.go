@@ -47,6 +47,11 @@ type (
 		NextMarker string      `json:"next_marker,omitempty"`
 		// Faults lists the stored policies of any kind that give unintended access. Release 9 leaves it out.
 		Faults []PolicyFault `json:"faults,omitzero"`
+		// Logins lists the users and roles whose logins have shown a weakness, each with its remedy. Nodes remember
+		// them until they are sealed. It is only on the first page.
+		Logins []PolicyFault `json:"logins,omitempty"`
+		// SilentNodes is the number of nodes whose logins are missing, because they did not respond.
+		SilentNodes int `json:"silent_nodes,omitempty"`
 	}
 
 	// PolicyFault is a part of a stored policy that would be refused today.

@@ -294,6 +294,8 @@ type Grant struct {
 	Issuer            string            `cbor:"9,keyasint"`  // ARN of the grant's creator
 	IssuingAccount    string            `cbor:"10,keyasint"` // ARN of the account under which the grant was created
 	Created           int64             `cbor:"11,keyasint"` // Unix milliseconds
+	// Bindings are those of the grantee and the retiring principal; see Policy.Bindings.
+	Bindings map[string]string `cbor:"12,keyasint,omitempty"`
 }
 
 // KeyUse is the last successful use of a key by one operation, or by one caller.
@@ -324,6 +326,8 @@ type Policy struct {
 	Scope    Scope  `cbor:"1,keyasint"`
 	KeyID    string `cbor:"2,keyasint"`
 	Document string `cbor:"3,keyasint"`
+	// Bindings says which holder of its name each ARN of a user, role or session in an Allow means.
+	Bindings map[string]string `cbor:"4,keyasint,omitempty"`
 }
 
 // Setting is one replicated setting of the cluster.

@@ -24,6 +24,7 @@ var openMethods = map[string]string{
 	"seal.share":     "a sealed node may not know the members, and a share proves itself",
 	"seal.held":      "whether an operator has sealed the node is no secret",
 	"seal.status":    "nor is whether it is sealed",
+	"seal.peer.look": "its proof of that works only for the caller's nonce",
 	"node.partition": "nor is the partition, which a joining node needs",
 }
 

@@ -32,6 +32,7 @@ func (s *Server) openCeremonies() {
 		HasNoKeys:       n.clusterHasNoKeys,
 		ErrNoSealConfig: n.errNoSealConfig,
 		OtherMembers:    n.otherMembers,
+		CallRecipient:   n.callRecipient,
 	}
 	n.collector = n.ceremonies.OpenCollector(func(c ceremony.Collection, why string) {
 		n.recordEvent(eventCollectionEnded, append(collectionAuditFields(&c), audit.Pair{Key: "reason", Value: why})...)

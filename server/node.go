@@ -57,6 +57,7 @@ type node struct {
 	transport    *transport.Transport
 	unsealer     *seal.Unsealer
 	relay        *seal.Relay
+	seen         seenAddresses
 	collector    *collect.Collector
 	ceremonies   *ceremonies.Node
 	rejoins      *rejoin.Node
@@ -225,7 +226,11 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 	if !n.catalog.Sealed() && cluster {
 		p.Progress = n.relay.Held()
 	}
-	return &sys.UnsealAnswer{SealStatus: n.sealStatusFor(c, p), AttemptID: p.AttemptID}, nil
+	answer := &sys.UnsealAnswer{SealStatus: n.sealStatusFor(c, p), AttemptID: p.AttemptID}
+	if cluster {
+		answer.NotRelayed = n.strangers(ctx)
+	}
+	return answer, nil
 }
 
 // configToUnseal returns the seal configuration against which a share is checked. A node that is still catching up

@@ -96,7 +96,9 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	s.runInBackground("comparison of partitions", n.comparePartitions)
 	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
 	s.closeOnShutdown("unsealer", func() error { n.unsealer.Close(); return nil })
-	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliverShare,
+	n.loadSeenAddresses()
+	s.runInBackground("saving of addresses", n.saveSeenAddresses)
+	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.recipients, Sealed: n.askSealed, Deliver: n.deliverShare,
 		Expiry:        hooks.UnsealExpiry,
 		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
 	s.closeOnShutdown("relay", func() error { n.relay.Close(); return nil })
@@ -107,7 +109,7 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 		return err
 	}
 	n.gossip = gossip
-	identity.Hint(gossip.Addr)
+	identity.Hint(n.announcedAddr)
 	s.closeOnShutdown("gossip", gossip.Close)
 	return nil
 }

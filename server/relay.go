@@ -4,12 +4,9 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -151,13 +148,12 @@ func readShare(payload []byte) (age time.Duration, share []byte, err error) {
 	return time.Duration(binary.BigEndian.Uint64(payload)), payload[ageSize:], nil
 }
 
-// deliverShare sends a share and its age to a member. The receiver must have the node ID and the key that the cluster
-// has recorded for the member. A certificate with the member's name is not enough.
+// deliverShare sends a share and its age to a member.
 func (n *node) deliverShare(ctx context.Context, member string, share secret.Bytes, age time.Duration) error {
 	payload := secret.Bytes(binary.BigEndian.AppendUint64(make([]byte, 0, ageSize+len(share)), uint64(max(age, 0))))
 	payload = append(payload, share...)
 	defer payload.Wipe()
-	_, err := n.transport.CallPeer(ctx, member, methodShare, payload, n.cluster.Trusted)
+	_, err := n.callRecipient(ctx, member, methodShare, payload)
 	var remote *transport.RemoteError
 	if errors.As(err, &remote) {
 		return kms.Errorf(kms.Code(remote.Code), "Node %s refused the share: %s", member, remote.Message)
@@ -169,30 +165,10 @@ func (n *node) deliverShare(ctx context.Context, member string, share secret.Byt
 	return nil
 }
 
-// UnsealRecipients implements sys.Node. It also lists unsealed members, because an impostor could claim to be unsealed
-// until the shares are submitted.
-func (n *node) UnsealRecipients() (*wire.UnsealRecipientsAnswer, error) {
-	members := n.cluster.PeerAddrs()
-	if len(members) == 0 {
-		return nil, kms.Errorf(kms.CodeUnavailable, "This node has not joined a cluster yet.")
-	}
-	delete(members, n.cfg.Name)
-	answer := &wire.UnsealRecipientsAnswer{Node: n.cfg.Name}
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		addrs := members[name]
-		// A connection outlasts the announcement of its address.
-		if open := n.transport.ConnectedAt(name, methodShare); open != "" && !slices.Contains(addrs, open) {
-			addrs = append(addrs, open)
-		}
-		answer.Recipients = append(answer.Recipients, wire.UnsealRecipient{Name: name, Addrs: addrs})
-	}
-	return answer, nil
-}
-
 // askSealed asks one member whether it is sealed.
 func (n *node) askSealed(ctx context.Context, member string) (bool, error) {
-	answer, err := n.transport.Call(ctx, member, methodSealStatus, nil)
-	return len(answer) != 1 || answer[0] != 0, err
+	_, sealed, err := n.findRecipient(ctx, member)
+	return sealed, err
 }
 
 // LeftBehindUntil implements gate.Cluster.

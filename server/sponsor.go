@@ -48,6 +48,10 @@ func (a peerUnsealNode) Hello() transport.Hello {
 
 func (a peerUnsealNode) Others(ctx context.Context) []string { return a.n.otherMembers(ctx) }
 
+func (a peerUnsealNode) Unseen() []string { return a.n.unseenMembers() }
+
+func (a peerUnsealNode) SeenUnsealed(name, addr string) { a.n.noteUnsealedAt(name, addr) }
+
 func (peerUnsealNode) Uptime() time.Duration { return platform.BootClock() }
 
 func (a peerUnsealNode) Keys() (*seal.Barrier, []seal.Wrapper) {

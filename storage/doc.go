@@ -24,6 +24,8 @@
 //	epoch.json             CRC-32C               stops                              learned again from the state
 //	held.json              CRC-32C               no automatic unseal until a        no operator's seal is remembered
 //	                                             manual one
+//	addresses.json         none                  logged; key shares go only to      the same, but not logged
+//	                                             peers until members are seen again
 //	raft/raft.db           CRC-32C of each       stops                              no vote and no service until a
 //	                       entry and value                                          leader brings it up to date
 //	raft/snapshots/*.snap  SHA-256               uses an older one if the log       the same

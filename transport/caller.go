@@ -24,23 +24,18 @@ func (t *Transport) Call(ctx context.Context, name, method string, payload []byt
 // that a valid certificate for the name is not enough. CallPeer passes the connected peer to the function accept. An
 // error from that function is returned inside a CallError.
 func (t *Transport) CallPeer(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) ([]byte, error) {
-	answer, err := t.intercept(ctx, name, method, payload, accept)
+	return t.CallAt(ctx, name, "", method, payload, accept)
+}
+
+// CallAt is like CallPeer, but uses a connection of its own to the given address. With "", it is CallPeer.
+func (t *Transport) CallAt(ctx context.Context, name, addr, method string, payload []byte, accept func(Peer) error) (
+	[]byte, error) {
+	answer, err := t.intercept(ctx, route{name, addr, channelOf(method)}, method, payload, accept)
 	var failed *CallError
 	if errors.As(err, &failed) {
 		return nil, &CallError{Sent: failed.Sent, Err: fmt.Errorf("call %s to node %s: %w", method, name, failed.Err)}
 	}
 	return answer, err
-}
-
-// ConnectedAt returns the address of the open connection that a call would use, or "" if the call would dial.
-func (t *Transport) ConnectedAt(name, method string) string {
-	c := t.caller(route{name, channelOf(method)})
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.current == nil || c.current.failure() != nil {
-		return ""
-	}
-	return c.current.stream.peer.DialedAt
 }
 
 // Intercept makes a call in place of the transport, usually through send.
@@ -49,17 +44,18 @@ type Intercept func(ctx context.Context, name, method string, payload []byte, se
 // Send makes the call that an Intercept was given.
 type Send func(ctx context.Context, payload []byte) ([]byte, error)
 
-func (t *Transport) intercept(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) (
+func (t *Transport) intercept(ctx context.Context, to route, method string, payload []byte, accept func(Peer) error) (
 	[]byte, error) {
 	if t.cfg.Intercept == nil {
-		return t.call(ctx, name, method, payload, accept)
+		return t.call(ctx, to, method, payload, accept)
 	}
-	return t.cfg.Intercept(ctx, name, method, payload, func(ctx context.Context, payload []byte) ([]byte, error) {
-		return t.call(ctx, name, method, payload, accept)
+	return t.cfg.Intercept(ctx, to.name, method, payload, func(ctx context.Context, payload []byte) ([]byte, error) {
+		return t.call(ctx, to, method, payload, accept)
 	})
 }
 
-func (t *Transport) call(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) ([]byte, error) {
+func (t *Transport) call(ctx context.Context, to route, method string, payload []byte, accept func(Peer) error) (
+	[]byte, error) {
 	notSent := func(err error) ([]byte, error) { return nil, &CallError{Err: err} }
 	switch {
 	case method == "" || len(method) > maxMethod:
@@ -69,7 +65,7 @@ func (t *Transport) call(ctx context.Context, name, method string, payload []byt
 	case ctx.Err() != nil:
 		return notSent(ctx.Err())
 	}
-	c := t.caller(route{name, channelOf(method)})
+	c := t.caller(to)
 	select {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
@@ -98,6 +94,7 @@ func (t *Transport) call(ctx context.Context, name, method string, payload []byt
 // route names a node, and the channel on which it is called.
 type route struct {
 	name    string
+	addr    string // "" for any that Config.Resolve returns
 	channel Channel
 }
 
@@ -160,7 +157,7 @@ func (c *caller) dial(a *dialAttempt) {
 	t := c.owner
 	ctx, cancel := context.WithTimeout(t.ctx, dialTimeout)
 	defer cancel()
-	s, err := t.dial(ctx, c.name, "", c.channel)
+	s, err := t.dial(ctx, c.name, c.addr, c.channel)
 	if err == nil {
 		a.link = newCallLink(s, t)
 		if !t.spawn(a.link.readResponses) || !t.spawn(a.link.run) {

@@ -5,21 +5,24 @@ import (
 	"testing"
 )
 
-// Nothing is sent to a peer that the caller does not accept, on either a new or an existing connection.
-func TestConnectedAtOutlastsAnAddress(t *testing.T) {
+func TestCallAtUsesOnlyItsAddress(t *testing.T) {
 	n := newNetwork(t)
 	a, b := n.node("a"), n.node("b")
 	b.Handle("echo", AnyPeer, echo)
-	if at := a.ConnectedAt("b", "echo"); at != "" {
-		t.Errorf("connected at %s before any call", at)
+	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); err != nil {
+		t.Fatal(err)
 	}
-	_, err := a.Call(timeoutContext(t), "b", "echo", nil)
+	if _, err := a.CallAt(timeoutContext(t), "b", a.Addr().String(), "echo", nil, nil); err == nil {
+		t.Error("got a response over the connection to another address")
+	}
+
 	n.setAddr("b", "elsewhere.test:1")
-	if at := a.ConnectedAt("b", "echo"); err != nil || at != b.Addr().String() {
-		t.Errorf("connected at %q: %v", at, err)
+	if _, err := a.CallAt(timeoutContext(t), "b", b.Addr().String(), "echo", nil, nil); err != nil {
+		t.Errorf("got %v, want a response at the given address", err)
 	}
 }
 
+// Nothing is sent to a peer that the caller does not accept, on either a new or an existing connection.
 func TestCallPeer(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	a, b := nodes[0], nodes[1]

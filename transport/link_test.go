@@ -172,7 +172,7 @@ func TestGivenUpInTheQueue(t *testing.T) {
 	if err := <-call(timeoutContext(t), "before"); err != nil {
 		t.Fatal(err)
 	}
-	link := a.caller(route{"b", ChannelRPC}).current
+	link := a.caller(route{"b", "", ChannelRPC}).current
 	queued := func(n int) bool { link.mu.Lock(); defer link.mu.Unlock(); return len(link.queue) == n }
 	gate.Lock()
 	first := call(timeoutContext(t), "stuck")

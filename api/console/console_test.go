@@ -44,7 +44,7 @@ func (n *node) SealStatus() sys.SealStatus { return sys.SealStatus{} }
 
 func (n *node) UnsealRecipients() (*wire.UnsealRecipientsAnswer, error) {
 	return &wire.UnsealRecipientsAnswer{Node: "kms1", Recipients: []wire.UnsealRecipient{
-		{Name: "kms2", Addrs: []string{"kms2:8300", "<copy>:9"}}, {Name: "kms3"}}}, nil
+		{Name: "kms2", Addrs: []string{"kms2:8300", "<copy>:9"}}}}, nil
 }
 
 func (n *node) Init(_ context.Context, who sys.Caller, _ *sys.InitRequest) (*sys.InitAnswer, error) {
@@ -310,7 +310,7 @@ func TestRecipientsAreListedAboveEveryShareField(t *testing.T) {
 	wantList := func(path string) {
 		t.Helper()
 		above, _, hasField := strings.Cut(s.send(path, "").Body.String(), `name="share"`)
-		for _, want := range []string{"kms1 relays", "kms2:8300 or &lt;copy&gt;:9", "an unknown address"} {
+		for _, want := range []string{"kms1 relays", "kms2:8300 or &lt;copy&gt;:9"} {
 			if !hasField || !strings.Contains(above, want) {
 				t.Errorf("%s lacks %q above a field for a share:\n%s", path, want, above)
 			}

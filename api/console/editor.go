@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"path"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/auth/vocabulary"
@@ -114,6 +115,13 @@ func showEditor(v *visit) error {
 	document, err := policy.Parse(s.kind, v.Text("document"))
 	v.Data["Error"], _ = errors.AsType[*policy.SyntaxError](err)
 	warnings := policy.Lint(document, vocabulary.All())
+	if len(warnings) > 0 {
+		faults := document.Faults()
+		isRefused := func(w policy.Warning) bool { return slices.Contains(faults, w.Message) }
+		if i := slices.IndexFunc(warnings, isRefused); i >= 0 {
+			v.Data["Error"], warnings = warnings[i], nil
+		}
+	}
 	shown := min(len(warnings), maxWarningsShown)
 	v.Data["Warnings"], v.Data["MoreWarnings"] = warnings[:shown], len(warnings)-shown
 	v.showEquivalent(s.save, s.saveRequest)

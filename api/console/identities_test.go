@@ -92,3 +92,15 @@ func TestDeletingAUser(t *testing.T) {
 	s.newUser("u", "")
 	refused("the name now belongs to another user", page("user", "u"), confirmed)
 }
+
+func TestEditorShowsARefusedPolicyAsAnError(t *testing.T) {
+	s := newSite(t).signIn()
+	document := servicetest.Policy(
+		servicetest.AllowTo(servicetest.Operator, "kms:*", `{"DateLessThan":{"aws:CurrentTime":20991231}}`))
+	page := s.send("/ui/access/edit?of=key&name=any", "document="+url.QueryEscape(string(document))).Body.String()
+	_, findings, _ := strings.Cut(page, `id="lint"`)
+	if findings, _, _ = strings.Cut(findings, "</div>"); !strings.Contains(findings, "note bad") ||
+		!strings.Contains(findings, "20991231") {
+		t.Errorf("got %q, want the fault as an error:\n%s", findings, page)
+	}
+}

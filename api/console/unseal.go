@@ -74,14 +74,21 @@ func unseal(v *visit) error {
 	if v.isVerifyingShares() {
 		return verifySavedShare(v)
 	}
-	switch a, err := v.submitShare(); {
-	case err != nil:
+	a, err := v.submitShare()
+	if err != nil {
 		return v.redirectWithError(unsealPath, err)
-	case v.Health.Sealed && !a.Sealed:
-		v.redirect(homePath, flashMessage{Text: "The threshold was reached. This node is unsealed and is forwarding " +
-			"the shares to the other nodes."})
-	default:
-		v.redirect(unsealPath, flashMessage{Text: "The share is valid and is being sent to every sealed node."})
 	}
+
+	next, said := unsealPath, "The share is valid and is being sent to every sealed node."
+	if v.Health.Sealed && !a.Sealed {
+		next = homePath
+		said = "The threshold was reached. This node is unsealed and is forwarding the shares to the other nodes."
+	}
+	if len(a.NotRelayed) > 0 {
+		m := a.NotRelayed[0]
+		said += " But " + m.Name + " at " + m.PeerAddr + " gets none, because this node has not seen it unsealed " +
+			"there. Run 'lockstep operator unseal --cluster' to see what to do."
+	}
+	v.redirect(next, flashMessage{Text: said})
 	return nil
 }

@@ -167,6 +167,9 @@ func (r *Report) warnOnce(f Finding) {
 // WarnOfPolicy adds the fault of a stored policy, which several checks may find.
 func (r *Report) WarnOfPolicy(f kms.PolicyFault) { r.warnOnce(policyFault.With(f.ARN, f.Fault)) }
 
+// WarnOfLogin adds a weakness that the logins of a user or role have shown.
+func (r *Report) WarnOfLogin(f kms.PolicyFault) { r.warnOnce(weakLogin.With(f.ARN, f.Fault)) }
+
 // Has reports whether there is a finding that rules treat as one of these kinds.
 func (r *Report) Has(kinds ...*Kind) bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.is(kinds...) })

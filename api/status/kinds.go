@@ -480,6 +480,8 @@ var (
 	policyFault = kind(Problem, "policy_fault", "{arn}: {message}",
 		"correct the policy. If it is a trust policy, then run 'lockstep role revoke-sessions ROLE'").
 		taking("arn message")
+	weakLogin = kind(Problem, "weak_login", "{arn}: {message}",
+		"find the clients with 'lockstep audit search --principal {arn}'").taking("arn message")
 	OpenTrust = kind(Reminder, "open_trust", "role {role}: {message}",
 		"restrict it with 'lockstep role trust {role} FILE', then run 'lockstep role revoke-sessions {role}'").
 		taking("role message")

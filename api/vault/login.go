@@ -34,8 +34,6 @@ func login(r *request) (*response, error) {
 func (r *request) atMount(*gate.Call) { r.rules.AuthMount = r.vars["auth"] }
 
 // loginAccessKey takes an access key as role_id and secret_id, and answers with a session, which the client may revoke.
-// Only at the mount approle, unless an operator has defined it, is the token the access key itself: programs rely on
-// that token never expiring.
 func loginAccessKey(r *request) (*response, error) {
 	r.token = kms.SensitiveString(strings.TrimSpace(r.text("role_id")) + "." + strings.TrimSpace(r.text("secret_id")))
 	r.refused = cmp.Or(r.refused, r.firstErr)
@@ -46,7 +44,7 @@ func loginAccessKey(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.vars["auth"] == "approle" && !t.MountDefined {
+	if t.KeyIsToken {
 		return authResponse(r.token, t.AccessKeyID, defaultLease, metadataOf(t)), nil
 	}
 	s, err := call[kms.SessionTokenAnswer](r, kms.OpGetSessionToken,

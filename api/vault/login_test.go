@@ -25,9 +25,11 @@ type logins struct {
 
 const tenantID = "111122223333"
 
-func newLogins(t *testing.T) logins {
+func newLogins(t *testing.T) logins { return newLoginsAt(t, fsm.NewestLevel) }
+
+func newLoginsAt(t *testing.T, level uint32) logins {
 	c := newCaller(t)
-	for c.cluster.State().Level() < fsm.NewestLevel {
+	for c.cluster.State().Level() < level {
 		c.cluster.TakeLevel()
 	}
 	l := logins{caller: c}
@@ -145,18 +147,32 @@ func TestARolesNameMeansTheAccountOfTheMount(t *testing.T) {
 	l.login("eu/test", "app", cluster).is(200, own+"app/")
 }
 
-func TestAppRoleGivesASessionExceptAtTheUndefinedDefaultMount(t *testing.T) {
-	l := newLogins(t)
+func TestAppRoleGivesASessionForAnAccessKey(t *testing.T) {
+	l := newLoginsAt(t, 6)
 	who := l.user("app", "", "GenerateRandom")
 	login := func(mount string) caller {
 		return l.holding(l.withToken("").send("PUT", "auth/"+mount+"/login",
 			fmt.Sprintf(`{"role_id":%q,"secret_id":%q}`, who.AccessKeyID, who.Secret)))
 	}
-	login("approle").revoke().is(400, "not revoked")
+	wantNamed := func(want int) {
+		t.Helper()
+		got := l.direct(kms.OpListLockedKeys, &kms.ListLockedKeysRequest{}).(*kms.ListLockedKeysAnswer).Logins
+		if len(got) != want || (want > 0 && !strings.HasSuffix(got[0].ARN, ":user/app")) {
+			t.Errorf("got the weak logins %v, want %d", got, want)
+		}
+	}
+	wantNamed(0)
+	login("approle").revoke().is(400, "not revoked") // as on the nodes of release 9
+	wantNamed(1)
 	l.do(kms.OpPutAuthMount, &kms.PutAuthMountRequest{Path: "approle", AccountID: tenantID})
 	login("approle").revoke().is(400, "not revoked")
 	l.do(kms.OpPutAuthMount, &kms.PutAuthMountRequest{Path: "approle"})
-	for _, mount := range []string{"approle", "approle-ci", "approle"} {
+	login("approle").revoke().is(204)
+	wantNamed(0)
+
+	l.do(kms.OpDeleteAuthMount, &kms.AuthMountRequest{Path: "approle"})
+	l.cluster.TakeLevel()
+	for _, mount := range []string{"approle", "approle-ci"} {
 		c := login(mount)
 		c.transit("random", "").is(200)
 		c.revoke().is(204)

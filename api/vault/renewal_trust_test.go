@@ -58,9 +58,8 @@ func TestRenewalNeedsOIDCTrust(t *testing.T) {
 	}
 	sealed.renew("").is(200)
 	l.do(kms.OpDeleteOIDCProvider, &kms.ProviderRequest{Provider: host})
-	l.renews(token, "OIDC provider was deleted")
-	sealed.renew("").is(403, "was deleted")
-	l.on("renew", sealed).is(403, "was deleted")
+	token.renew("").is(403, "invalid token")
+	sealed.renew("").is(403, "invalid token")
 }
 
 func TestRenewalNeedsAppRoleTrust(t *testing.T) {
@@ -99,9 +98,8 @@ func TestRenewalNeedsCertificateTrust(t *testing.T) {
 		{kms.CertificateMapping{Role: "ci", Email: "*"}, ""},
 		{kms.CertificateMapping{Role: "CI", CommonName: "till-*"}, ""},
 	} {
-		l.do(kms.OpDeleteTrustAnchor, &kms.ProviderRequest{Provider: "office"})
-		l.renews(token, "trust anchor was deleted")
-		anchor(c.mapping)
+		l.do(kms.OpUpdateTrustAnchor,
+			&kms.UpdateTrustAnchorRequest{Provider: "office", Mappings: []kms.CertificateMapping{c.mapping}})
 		l.renews(token, c.refusal)
 	}
 	l.setTrust(kms.PolicyDocument(fmt.Sprintf(trustMount, "")))

@@ -152,6 +152,16 @@ type UnsealRequest struct {
 type UnsealAnswer struct {
 	SealStatus
 	AttemptID string `json:"attempt_id,omitempty"`
+	// NotRelayed lists the sealed members that do not get the share of a cluster-wide unseal.
+	NotRelayed []UnknownAddress `json:"not_relayed,omitempty"`
+}
+
+// UnknownAddress is a member at an address that is not in a node's peers, and at which the node has not seen it
+// unsealed. It may be new, it may have moved, or it may be a copy of that member's disk.
+type UnknownAddress struct {
+	Name     string `json:"name"`
+	PeerAddr string `json:"peer_addr"` // the address at which it has responded
+	APIAddr  string `json:"api_addr"`  // as the member has stated it; "" if it is unknown
 }
 
 // UnsealRecipientsAnswer lists the members to which a node relays the key shares of a cluster-wide unseal.
@@ -163,8 +173,8 @@ type UnsealRecipientsAnswer struct {
 // UnsealRecipient is a member that receives relayed key shares if it is sealed.
 type UnsealRecipient struct {
 	Name string `json:"name"`
-	// Addrs lists every peer address at which the member may receive them. It has several entries if the open
-	// connection, the member's own announcement, its record and the configuration disagree.
+	// Addrs lists the peer addresses at which it may receive them: the one in the node's peers, and the one at which
+	// the node last saw it unsealed.
 	Addrs []string `json:"addrs"`
 }
 

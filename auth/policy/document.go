@@ -86,7 +86,7 @@ func (d *Document) Principals() []string {
 	for i := range d.statements {
 		if s := &d.statements[i]; !s.deny {
 			for _, p := range s.principals {
-				if p.kind != principalService && p.kind != principalFederated {
+				if p.kind != principalService && p.kind != principalFederated && p.kind != principalUniqueID {
 					out = append(out, p.text)
 				}
 			}

@@ -54,8 +54,7 @@ func (d *Document) DeniedPrincipals() (arns []string) {
 	for i := range d.statements {
 		s := &d.statements[i]
 		for _, p := range s.principals {
-			isIdentity := p.kind == principalUser || p.kind == principalRole || p.kind == principalSession
-			if s.deny && !s.notPrincipal && isIdentity {
+			if s.deny && !s.notPrincipal && p.isIdentity() {
 				arns = append(arns, p.text)
 			}
 		}

@@ -23,6 +23,7 @@ const (
 type node struct {
 	kind   byte // a jsontext.Kind: '{', '[', '"', '0' (number), 't' (true), 'f' (false) or 'n' (null)
 	offset int
+	end    int    // the offset after a string
 	text   string // a string's value, or a number or boolean as written
 	fields []jsonField
 	items  []node
@@ -126,6 +127,7 @@ func (d *decoder) value(depth int) node {
 		}
 	default:
 		n.text = token.String()
+		n.end = int(d.json.InputOffset())
 	}
 	return n
 }

@@ -79,7 +79,7 @@ func (c *compiler) federatedPrincipal(v *node) principal {
 	return principal{kind: principalFederated, text: v.text}
 }
 
-// awsPrincipal compiles "*", an account id, or the ARN of a root user, user, role or role session
+// awsPrincipal compiles "*", an account id, a unique ID, or the ARN of a root user, user, role or role session
 // (reference_policies_elements_principal.html).
 func (c *compiler) awsPrincipal(v *node) principal {
 	if v.text == "*" {
@@ -89,7 +89,10 @@ func (c *compiler) awsPrincipal(v *node) principal {
 	if isAccount(v.text) {
 		return principal{kind: principalAccount, text: v.text, account: v.text}
 	}
-	p := principal{text: v.text}
+	if uniqueID.MatchString(v.text) {
+		return principal{kind: principalUniqueID, text: v.text}
+	}
+	p := principal{text: v.text, offset: v.offset, end: v.end}
 	parts := strings.SplitN(v.text, ":", 6)
 	if len(parts) == 6 && parts[0] == "arn" && parts[1] != "" && parts[3] == "" && isAccount(parts[4]) {
 		kind, name, _ := strings.Cut(parts[5], "/")

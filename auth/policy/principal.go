@@ -22,6 +22,7 @@ type Caller struct {
 	ARN       string // arn:aws:iam::A:user/x, arn:aws:iam::A:root, arn:aws:sts::A:assumed-role/R/S
 	RoleARN   string // for AssumedRole: arn:aws:iam::A:role/path/R
 	Federated string // for Federated: the ARN of the provider
+	Holder    Holder // for User and AssumedRole: which holder of the user's or role's name it is
 }
 
 // isComplete reports whether c has all the fields that identify a caller of its kind.
@@ -49,6 +50,7 @@ const (
 	principalSession
 	principalService
 	principalFederated
+	principalUniqueID // It allows nobody, because it stands for a deleted identity.
 )
 
 // principal is one compiled value of Principal or NotPrincipal.
@@ -57,6 +59,9 @@ type principal struct {
 	text    string // as written in the policy
 	account string // the account id, for principalAccount
 	prefix  string // for an account written as an ARN, the prefix that the caller's ARN must have, such as "arn:aws:"
+
+	offset, end int      // of the JSON string in the document's text
+	binding     *Binding // nil if any holder of the name matches
 }
 
 // matchCaller returns the way in which p matches the caller. The principal "*" matches services and federated callers
@@ -76,13 +81,22 @@ func (p *principal) matchCaller(c *Caller, deny bool) Via {
 		}
 		return ViaAccount
 	case principalUser:
-		return viaDirectIf(c.Kind == User && c.ARN == p.text)
+		return viaDirectIf(c.Kind == User && c.ARN == p.text && p.admits(c))
 	case principalSession:
-		return viaDirectIf(c.Kind == AssumedRole && c.ARN == p.text)
+		return viaDirectIf(c.Kind == AssumedRole && c.ARN == p.text && p.admits(c))
 	case principalRole:
-		if c.Kind == AssumedRole && c.RoleARN == p.text {
+		if c.Kind == AssumedRole && c.RoleARN == p.text && p.admits(c) {
 			return ViaRole
 		}
+	case principalUniqueID: // That of another account may exist, and a Deny must not fail silently.
+		id, session, isSession := strings.Cut(p.text, ":")
+		if !deny || id != c.Holder.ID || (isSession && !strings.HasSuffix(c.ARN, "/"+session)) {
+			return ViaNone
+		}
+		if c.Kind == AssumedRole && !isSession {
+			return ViaRole
+		}
+		return ViaDirect
 	case principalService:
 		return viaDirectIf(c.Kind == Service && c.ARN == p.text)
 	case principalFederated:
@@ -90,6 +104,8 @@ func (p *principal) matchCaller(c *Caller, deny bool) Via {
 	}
 	return ViaNone
 }
+
+func (p *principal) admits(c *Caller) bool { return p.binding == nil || p.binding.Admits(c.Holder) }
 
 func viaDirectIf(ok bool) Via {
 	if ok {

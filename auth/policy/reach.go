@@ -115,7 +115,9 @@ func (d *Document) Trustees(action string) (all []Trustee) {
 			needs = s.conditions[at].written.values
 		}
 		for _, p := range s.principals {
-			all = append(all, Trustee{p.text, p.kind == principalService || p.kind == principalFederated, needs})
+			if p.kind != principalUniqueID {
+				all = append(all, Trustee{p.text, p.kind == principalService || p.kind == principalFederated, needs})
+			}
 		}
 	}
 	return all

@@ -168,7 +168,7 @@ func syntaxRows() []syntaxRow {
 			"is not a principal"},
 		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:sts::111122223333:assumed-role/app"}, ` + what + on),
 			"is not a principal"},
-		{KeyPolicy, inStatement(`"Principal": {"AWS": §"AIDACKCEVSQ6C2EXAMPLE"}, ` + what + on), "is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"AGPACKCEVSQ6C2EXAMPLE"}, ` + what + on), "is not a principal"},
 		{KeyPolicy, inStatement(`"Principal": {"Service": §"*"}, ` + what + on), "must be named in full"},
 		{KeyPolicy, inStatement(`"Principal": {"Service": §"backup"}, ` + what + on), "is not a service principal"},
 		{TrustPolicy, inStatement(`"Principal": {"Federated": §"*"}, "Action": "sts:AssumeRoleWithWebIdentity"`),

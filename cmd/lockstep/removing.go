@@ -211,13 +211,13 @@ var removals = []struct {
 			"auth-mount put`."},
 	{[]string{"user delete"},
 		"The deletion is permanent. If you need the user again, look up its settings in the audit log and recreate " +
-			"it."},
+			"it. Then write the key policies, trust policies and grants that named it again."},
 	{[]string{"group delete"},
 		"The deletion is permanent. If you need the group again, look up its settings in the audit log and recreate " +
 			"it."},
 	{[]string{"role delete"},
 		"The deletion is permanent. If you need the role again, look up its settings in the audit log and recreate " +
-			"it."},
+			"it. Then write the key policies, trust policies and grants that named it again."},
 	{[]string{"oidc-provider delete"},
 		"The deletion is permanent. If you need the OIDC provider again, look up its settings in the audit log " +
 			"and recreate it. The audit log does not record the CA certificate, JWK Set or client secret, so keep " +

@@ -28,6 +28,14 @@ import (
 // Newest is the highest level that this release knows.
 const Newest = fsm.NewestLevel
 
+// Next returns the level that follows a taken one. Releases 7 to 9 added no level.
+func Next(taken uint32) uint32 {
+	if taken >= 6 && taken < 10 {
+		return 10
+	}
+	return taken + 1
+}
+
 // Feature is something that a release adds. Its lists name the feature's data and calls, which are unknown to nodes of
 // an earlier level. List entries are named as in the source code: package, type and field.
 type Feature struct {
@@ -144,7 +152,8 @@ func Behind(s State, level uint32) (behind []Node) {
 // the level that the cluster has taken.
 func GoingBack(taken uint32) string {
 	if taken < Newest {
-		return fmt.Sprintf("every node can return to release %d until level %d is finalized", taken, taken+1)
+		return fmt.Sprintf("every node can return to release %d until level %d is finalized", Next(taken)-1,
+			Next(taken))
 	}
 	var lacks []string
 	for _, f := range Table {

@@ -7,6 +7,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -115,7 +116,7 @@ func TestTable(t *testing.T) {
 	if declared := bytes.Count(source, []byte("&Feature{")); declared != len(Table) {
 		t.Errorf("%d features are declared, %d are in the table", declared, len(Table))
 	}
-	if len(levels) != Newest {
+	if !slices.Equal(slices.Sorted(maps.Keys(levels)), slices.Collect(levelsUpTo(Newest))) {
 		t.Errorf("there are features of levels %v, and fsm.NewestLevel is %d", slices.Sorted(maps.Keys(levels)), Newest)
 	}
 	for kind := fsm.Kind(1); !strings.HasPrefix(kind.String(), "kind "); kind++ {
@@ -125,12 +126,26 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func levelsUpTo(last uint32) iter.Seq[uint32] {
+	return func(yield func(uint32) bool) {
+		for level := uint32(fsm.FirstLevel); level <= last && yield(level); level = Next(level) {
+		}
+	}
+}
+
+func TestRollbackGoesToTheLastReleaseBeforeTheNextLevel(t *testing.T) {
+	want := "every node can return to release 9 until level 10 is finalized"
+	if got := GoingBack(6); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // TestReleasedLevelsAreClosed checks that a released level has the features that its release knows. Nodes of that
 // release claim the level, so they would be sent any addition to it, and could not read it.
 func TestReleasedLevelsAreClosed(t *testing.T) {
 	closed := map[uint32]string{2: "3cb171e1fc561c92", 3: "dccf983de00159bc", 4: "8e52c93ccb68f64e",
 		5: "2f0e14fe88bd2feb", 6: "3a4974cb6467bc16"}
-	for level := uint32(fsm.FirstLevel + 1); level <= min(released.Last, Newest); level++ {
+	for level := uint32(fsm.FirstLevel + 1); level <= min(released.Last, Newest); level = Next(level) {
 		var features []string
 		for _, f := range Table {
 			if f.Level == level { // The name is left out, because only people read it.
@@ -206,7 +221,7 @@ func TestPageOfUpgrades(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for level := uint32(fsm.FirstLevel); level <= Newest; level++ {
+	for level := range levelsUpTo(Newest) {
 		_, row, found := strings.Cut(string(page), fmt.Sprintf("\n| %d | ", level))
 		row, _, _ = strings.Cut(row, "\n")
 		if !found {

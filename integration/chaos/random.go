@@ -67,7 +67,7 @@ func sometimesAged(s Schedule) Schedule {
 	return s
 }
 
-func earlierRelease(seed uint64) int { return 1 + newRand(seed, 6).IntN(ThisRelease-1) }
+func earlierRelease(seed uint64) int { return 1 + newRand(seed, 6).IntN(PreviousLevel) }
 
 // finish stores the steps in s and converts each absolute time to the delay since the previous step.
 func (a *scheduleBuilder) finish(s Schedule) Schedule {

@@ -27,7 +27,17 @@ func addSpareRights(r *run, _ *node, count int) error {
 		if r.schedule.suspends() {
 			kind = pick(r.rng, kind, "suspension", "session")
 		}
+		if kind == "grant" && r.levelTaken(ThisRelease) && r.schedule.Seed%2 == 0 {
+			kind = namesake
+		}
 		spare := &right{kind: kind, name: "spare-" + r.users.uniqueString() + "-" + kind}
+		if kind == namesake {
+			if err := r.users.prepareNamesake(spare); err != nil {
+				return err
+			}
+			r.sites.spares = append(r.sites.spares, spare)
+			continue
+		}
 		grant := spare.set(true)
 		if kind == "secret" {
 			spare.key = r.users.probeKey
@@ -73,7 +83,7 @@ func (r *right) secret() string { return "spare/" + r.name }
 // object returns the end of the name under which a merge lists the right.
 func (r *right) object() string {
 	switch r.kind {
-	case "secret", "user-policy", "suspension", "session":
+	case "secret", "user-policy", "suspension", "session", namesake:
 		return r.name
 	case "grant":
 		return r.grantID
@@ -113,6 +123,8 @@ func revokeSpare(r *run, n *node, _ int) (err error) {
 	case "secret-id":
 		q := &kms.DeleteSecretIDRequest{Name: spare.name, Accessor: spare.user.id}
 		err = c.DeleteSecretID(ctx, q, client.WaitNone())
+	case namesake:
+		err = r.users.replaceUser(ctx, c, spare)
 	case "session":
 		err = suspendAndResume(ctx, c, &kms.AccessRequest{Name: spare.name})
 	case "access-key":

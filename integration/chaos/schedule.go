@@ -35,6 +35,9 @@ type Schedule struct {
 // release by its highest level. TestRollingUpgrade covers earlier releases that have the same level as this one.
 const ThisRelease = int(fsm.NewestLevel)
 
+// PreviousLevel is the level before ThisRelease.
+const PreviousLevel = 6
+
 // Step is one action in a schedule.
 type Step struct {
 	After  time.Duration // delay since the previous step
@@ -98,8 +101,8 @@ func Parse(text string) (s Schedule, err error) {
 				&s.Release); err != nil || s.Sites == "" && s.Nodes != 3 && s.Nodes != 5 {
 				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3', with 3 or 5 nodes", i+1)
 			}
-			if s.Release < 1 || s.Release > ThisRelease {
-				return s, fmt.Errorf("line %d: the releases are 1 to %d", i+1, ThisRelease)
+			if s.Release < 1 || (s.Release > PreviousLevel && s.Release != ThisRelease) {
+				return s, fmt.Errorf("line %d: the releases are 1 to %d, and %d", i+1, PreviousLevel, ThisRelease)
 			}
 			if len(words) > 6 && (s.Nodes == 0 || len(places(s.Sites)) != s.Nodes || s.Release < sitesRelease) {
 				return s, fmt.Errorf("line %d: sites are given like 'nodes 5 sites 3+2r', "+

@@ -25,6 +25,7 @@ type tokenTrial struct {
 	role        string
 	secretID    identity
 	kept, ended []string
+	heir        *right // see addHeir; nil in most trials
 }
 
 // restoreTokens backs up and restores the given number of times, into the running cluster or into empty nodes. Exactly
@@ -45,6 +46,11 @@ func restoreTokens(r *run, _ *node, rounds int) error {
 			return err
 		}
 	}
+	if r.schedule.suspends() && r.levelTaken(ThisRelease) {
+		if err := t.addHeir(); err != nil {
+			return err
+		}
+	}
 	for range rounds {
 		if err := r.retryUntilOK("logging in around a backup", t.logInAroundBackup); err != nil {
 			return err
@@ -53,6 +59,12 @@ func restoreTokens(r *run, _ *node, rounds int) error {
 			return err
 		}
 		if err := errors.Join(t.expect(t.kept, true), t.expect(t.ended, false)); err != nil {
+			return err
+		}
+		if t.heir == nil {
+			continue
+		}
+		if err := r.retryUntilOK("encrypting as a namesake", t.expectHeirDenied); err != nil {
 			return err
 		}
 	}

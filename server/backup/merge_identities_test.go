@@ -16,9 +16,11 @@ import (
 
 // partedRole returns both sides of a failover in a cluster with the role "jobs".
 func partedRole(t *testing.T) (*walkRun, *walkSide) {
-	f := newWalkFixture(t, fsm.NewestLevel, func(f *walkFixture) {
-		f.tenants().NewRole(t, "jobs", st.TrustPolicy(ownARN("root")), "")
-	})
+	return parted(t, func(f *walkFixture) { f.tenants().NewRole(t, "jobs", st.TrustPolicy(ownARN("root")), "") })
+}
+
+func parted(t *testing.T, build func(*walkFixture)) (*walkRun, *walkSide) {
+	f := newWalkFixture(t, fsm.NewestLevel, build)
 	here, there := newWalkSide(t, f.Fork(t), "here", f.key), newWalkSide(t, f.Fork(t), "there", f.key)
 	here.node.SetFaults(st.Faults{ReadStaged: func(_ context.Context, _ *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (bool, error)) (uint64, error) {

@@ -40,6 +40,8 @@ type Node struct {
 	HasNoKeys       func() bool // neither initialized nor restored
 	ErrNoSealConfig func() error
 	OtherMembers    func(context.Context) []string
+	// CallRecipient makes a call that may carry key shares, to an address at which the member may receive them.
+	CallRecipient func(ctx context.Context, member, method string, payload []byte) ([]byte, error)
 
 	collector *collect.Collector
 }

@@ -30,9 +30,10 @@ func (n *Node) OpenCollector(ended func(c ceremony.Collection, why string)) *col
 		Others:        n.otherCollectors,
 		Leader:        func() string { return n.Cluster.Status().LeaderName },
 		Call: func(ctx context.Context, node string, payload []byte) ([]byte, error) {
-			return n.Transport.CallPeer(ctx, node, methodCollect, payload, n.Cluster.Trusted)
+			return n.CallRecipient(ctx, node, methodCollect, payload)
 		},
-		Ended: ended,
+		Keyring: keyring{n},
+		Ended:   ended,
 	})
 	rpc.Handle(n.Transport, methodCollecting, n.Cluster.OnlyMembers, n.serveCollecting)
 	serve := func(_ context.Context, _ transport.Peer, payload []byte) ([]byte, error) {
@@ -40,6 +41,33 @@ func (n *Node) OpenCollector(ended func(c ceremony.Collection, why string)) *col
 	}
 	n.Transport.Handle(methodCollect, n.Cluster.OnlyTrusted, serve)
 	return n.collector
+}
+
+// keyring implements collect.Keyring.
+type keyring struct{ node *Node }
+
+const collectPurpose = "collected shares"
+
+func (k keyring) InUse() bool {
+	return !k.node.HasNoKeys() && level.Taken(k.node.FSM.View(), level.SealedCollections)
+}
+
+func (k keyring) Seal(aad, plain []byte) ([]byte, error) {
+	pin, err := k.node.Service.Catalog.Pin()
+	if err != nil {
+		return nil, err
+	}
+	defer pin.Unpin()
+	return pin.View().SealToken(collectPurpose, aad, plain)
+}
+
+func (k keyring) Open(aad, sealed []byte) ([]byte, error) {
+	pin, err := k.node.Service.Catalog.Pin()
+	if err != nil {
+		return nil, err
+	}
+	defer pin.Unpin()
+	return pin.View().OpenToken(collectPurpose, aad, sealed)
 }
 
 // collectsAlone reports whether this node must collect key shares without calling other nodes. Nodes of release 2 do

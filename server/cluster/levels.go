@@ -76,7 +76,7 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 	if s.Level >= n.id.cfg.Level {
 		return s
 	}
-	s.Next = s.Level + 1
+	s.Next = level.Next(s.Level)
 	var why []string
 	since := int64(0)
 	for _, m := range n.raft.Servers() {
@@ -178,7 +178,7 @@ func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 	// Check locally for members on an earlier release first. The leader may be such a member, and would not understand
 	// the request.
 	if s := n.levelsSeen(nil); len(s.Waiting) > 0 {
-		return 0, errLevelBlocked(s.Next, s.Reason)
+		return 0, errLevelBlocked(s.Level, s.Reason)
 	}
 	s, err := changeAtLeader(ctx, n, methodLevels, levelsRequest{Take: true}, n.serveLevels)
 	if err != nil {
@@ -195,7 +195,7 @@ func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 // be one of the latter.
 func (n *Node) checkUpgradeFinished() error {
 	v := n.fsm.View()
-	next := v.Level() + 1
+	next := level.Next(v.Level())
 	var behind []string
 	members := n.raft.Servers()
 	for _, m := range members {
@@ -207,12 +207,12 @@ func (n *Node) checkUpgradeFinished() error {
 	if len(behind) == 0 || len(behind) == len(members) {
 		return nil
 	}
-	return errLevelBlocked(next, strings.Join(behind, ", "))
+	return errLevelBlocked(v.Level(), strings.Join(behind, ", "))
 }
 
-func errLevelBlocked(next uint32, why string) *rpc.Error {
+func errLevelBlocked(taken uint32, why string) *rpc.Error {
 	return rpc.Errorf(rpc.KindRefused, "the cluster is at level %d, and level %d needs every member on release %[2]d "+
-		"or later: %s; upgrade, start or remove the node", next-1, next, why)
+		"or later: %s; upgrade, start or remove the node", taken, level.Next(taken), why)
 }
 
 // SettleLevel waits until a new cluster has reached the newest format level that all its members support. It is called
@@ -224,7 +224,7 @@ func (n *Node) SettleLevel(ctx context.Context) error {
 	var reached uint32
 	for end, led := n.clock.Boot()+n.timing.Propose, false; ; {
 		v := n.fsm.View()
-		if v.Level() >= n.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
+		if v.Level() >= n.id.cfg.Level || len(level.Behind(v, level.Next(v.Level()))) > 0 {
 			return nil
 		}
 		if v.Level() > reached && n.raft.LeaderName() != "" { // Each level gets the full time.
@@ -301,11 +301,11 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 	if held, _ := levelHeld(v); held && !asked {
 		return nil
 	}
-	next := v.Level() + 1
+	next := level.Next(v.Level())
 	n.id.pendingLevel.Store(next)
 	defer n.id.pendingLevel.Store(0)
 	if why := n.checkMemberLevels(ctx, v, next); why != "" {
-		return errLevelBlocked(next, why)
+		return errLevelBlocked(v.Level(), why)
 	}
 	taken := Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)}
 	outcome, err := n.propose(ctx, n.levelTxn(v, next), taken)

@@ -34,7 +34,7 @@ func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
 			s.Reason != "" {
 			t.Errorf("%+v", s)
 		}
-		if n := f.opened.f.View().Count(fsm.KindLevel); n != level.Newest-1 {
+		if n := f.opened.f.View().Count(fsm.KindLevel); n != 6 { // 2 to 6, and 10
 			t.Errorf("%d levels were taken", n)
 		}
 	})
@@ -215,7 +215,7 @@ func TestOldNodesDoNotReportTheLevelAsTaken(t *testing.T) {
 	inSimulatedTime(t, func(t *testing.T) {
 		c := newCluster(t, names(3)...)
 		for _, n := range c.nodes {
-			n.level = level.Newest - 1
+			n.level = 6
 		}
 		c.start()
 		leader := c.settled()

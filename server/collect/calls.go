@@ -26,6 +26,24 @@ type request struct {
 	// Ticket asks for the collection's shares if Terms is set. Otherwise it asks to wipe them.
 	Ticket string          `cbor:"4,keyasint,omitempty"`
 	Terms  *ceremony.Terms `cbor:"5,keyasint,omitempty"`
+	// Sealed is another request, encrypted with the keyring. The reply is then encrypted too, and bound to it.
+	Sealed []byte `cbor:"6,keyasint,omitempty"`
+}
+
+// touchesShares reports whether the request can get a ticket or shares.
+func (q *request) touchesShares() bool { return q.Submit != nil || q.Terms != nil }
+
+// Keyring proves that both ends of a call are unsealed. A copy of a member's disk passes every other check, and could
+// complete a collection with invented shares to get its ticket.
+type Keyring interface {
+	// InUse reports whether all members encrypt their calls.
+	InUse() bool
+	Seal(aad, plain []byte) ([]byte, error)
+	Open(aad, sealed []byte) ([]byte, error)
+}
+
+func (c *Collector) encrypts(q *request) bool {
+	return q.touchesShares() && c.cfg.Keyring != nil && c.cfg.Keyring.InUse()
 }
 
 // reply is the response to a request.
@@ -147,7 +165,11 @@ func (c *Collector) ask(ctx context.Context, node string, q *request) (r reply, 
 	defer secret.Wipe(payload)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := c.cfg.Call(ctx, node, payload)
+	call := c.cfg.Call
+	if c.encrypts(q) {
+		call = c.callSealed
+	}
+	answer, err := call(ctx, node, payload)
 	if err != nil {
 		return r, kms.Errorf(kms.CodeUnavailable,
 			"Node %s holds the collected shares and did not respond; submit the share again.", node).WithCause(err)
@@ -162,14 +184,46 @@ func (c *Collector) ask(ctx context.Context, node string, q *request) (r reply, 
 	return r, nil
 }
 
+func (c *Collector) callSealed(ctx context.Context, node string, plain []byte) ([]byte, error) {
+	sealed, err := c.cfg.Keyring.Seal(nil, plain)
+	if err != nil {
+		return nil, err
+	}
+	payload, _ := cbor.Marshal(request{Sealed: sealed}) // Bytes always encode.
+	answer, err := c.cfg.Call(ctx, node, payload)
+	if err != nil {
+		return nil, err
+	}
+	return c.cfg.Keyring.Open(sealed, answer)
+}
+
 // Serve handles a call from another member and wipes its payload.
 func (c *Collector) Serve(payload []byte) ([]byte, error) {
 	defer secret.Wipe(payload)
 	var q request
-	if cbor.Unmarshal(payload, &q) != nil {
+	if cbor.Unmarshal(payload, &q) != nil || c.encrypts(&q) || (q.Sealed != nil && c.cfg.Keyring == nil) {
 		return nil, errUnreadable()
 	}
-	r, err := c.serve(&q)
+	if q.Sealed == nil {
+		return c.encodeReply(&q)
+	}
+
+	plain, err := c.cfg.Keyring.Open(nil, q.Sealed)
+	defer secret.Wipe(plain)
+	var inner request
+	if err != nil || cbor.Unmarshal(plain, &inner) != nil {
+		return nil, errUnreadable()
+	}
+	answer, err := c.encodeReply(&inner)
+	if err != nil {
+		return nil, err
+	}
+	defer secret.Wipe(answer)
+	return c.cfg.Keyring.Seal(q.Sealed, answer)
+}
+
+func (c *Collector) encodeReply(q *request) ([]byte, error) {
+	r, err := c.serve(q)
 	if err != nil {
 		r = reply{Code: kms.CodeOf(err), Message: kms.AsError(err).Message}
 	}

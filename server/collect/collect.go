@@ -63,6 +63,8 @@ type Config struct {
 	// Call sends a payload to the Serve method of another member's Collector. It must refuse peers that may not see
 	// shares.
 	Call func(ctx context.Context, node string, payload []byte) ([]byte, error)
+	// Keyring, if not nil, protects the calls that add or fetch shares.
+	Keyring Keyring
 	// Ended is called with the reason when the shares of a collection on this node have been wiped. It must not block.
 	Ended func(c ceremony.Collection, why string)
 }

@@ -1,7 +1,9 @@
 package collect
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -96,4 +98,44 @@ func FuzzServe(f *testing.F) {
 			t.Fatalf("%d shares, %v", len(r.Shares), err)
 		}
 	})
+}
+
+// mockKeyring marks a message in place of encrypting it.
+type mockKeyring struct{}
+
+func (mockKeyring) InUse() bool { return true }
+
+func (mockKeyring) Seal(aad, plain []byte) ([]byte, error) {
+	return slices.Concat([]byte("!"), aad, plain), nil
+}
+
+func (mockKeyring) Open(aad, sealed []byte) ([]byte, error) {
+	plain, ok := bytes.CutPrefix(sealed, slices.Concat([]byte("!"), aad))
+	if !ok {
+		return nil, errors.New("not sealed")
+	}
+	return bytes.Clone(plain), nil
+}
+
+func TestOnlyUnsealedMembersGetTicketsAndShares(t *testing.T) {
+	holder, _ := alone(t)
+	holder.cfg.Keyring = mockKeyring{}
+	member := func(keys Keyring) *Collector {
+		return New(Config{Node: "b", Keyring: keys, Open: func() bool { return false },
+			Others: func(context.Context) []string { return []string{"a"} }, Leader: func() string { return "a" },
+			Call: func(_ context.Context, _ string, q []byte) ([]byte, error) { return holder.Serve(bytes.Clone(q)) }})
+	}
+	unsealed, diskCopy := member(mockKeyring{}), member(nil)
+	submit(t, unsealed, submission(1))
+	ticket := string(submit(t, unsealed, submission(2)).Ticket)
+
+	if answer, err := diskCopy.Submit(t.Context(), submission(3)); err == nil {
+		t.Errorf("got %+v, want a refusal of an invented share", answer)
+	}
+	if shares, _, _ := diskCopy.Redeem(t.Context(), ticket, testTerms); shares != nil {
+		t.Error("a member without the keyring got the shares")
+	}
+	if shares, _, err := unsealed.Redeem(t.Context(), ticket, testTerms); len(shares) != 2 {
+		t.Errorf("got %d shares, %v, want 2", len(shares), err)
+	}
 }

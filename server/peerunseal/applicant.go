@@ -22,10 +22,9 @@ const applyTimeout = 10 * time.Second
 
 // Applicant is the auto-unseal provider of a node that is unsealed by its peers.
 type Applicant struct {
-	node   Node
-	net    Network
-	key    tpm.Key
-	bootID id
+	node Node
+	net  Network
+	key  tpm.Key
 
 	mu sync.Mutex
 	// pending holds the unfinished requests to sponsors. Its key is the ticket, a random id sent with each request. The
@@ -39,10 +38,9 @@ type application struct {
 	err       error        // set if the TPM failed to decrypt the challenge
 }
 
-// NewApplicant returns an Applicant and registers its handlers for calls from sponsors.
+// NewApplicant returns an Applicant and registers its handler for calls from sponsors.
 func NewApplicant(node Node, net Network, key tpm.Key) *Applicant {
-	a := &Applicant{node: node, net: net, key: key, bootID: newID(), pending: map[id]*application{}}
-	net.Handle(methodProbe, transport.AnyPeer, a.serveProbe)
+	a := &Applicant{node: node, net: net, key: key, pending: map[id]*application{}}
 	net.Handle(methodProve, transport.AnyPeer, a.serveProve) // The ticket identifies the sponsor.
 	return a
 }
@@ -114,21 +112,6 @@ func (a *Applicant) apply(ctx context.Context, sponsor string, grant []byte) (se
 		return nil, err
 	}
 	return aead.Open(nil, app.challenge, labelKey, nil, nil, answer)
-}
-
-// serveProbe tells a peer the random id of this process, which changes at every restart. If the node is unsealed, it
-// adds a token that proves so.
-func (a *Applicant) serveProbe(_ context.Context, _ transport.Peer, message []byte) ([]byte, error) {
-	nonce, _, err := cutID(message)
-	if err != nil {
-		return nil, err
-	}
-	var token []byte
-	if barrier, _ := a.node.Keys(); barrier != nil {
-		// There is no token if the node was sealed in the meantime.
-		token, _ = barrier.SealToken(purposeProbe, probeClaim(nonce, a.bootID, a.node.Hello()), nil)
-	}
-	return slices.Concat(a.bootID[:], token), nil
 }
 
 var errUnknownTicket = errors.New("a different process responds at the node's address")

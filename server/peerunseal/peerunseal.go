@@ -21,7 +21,7 @@ import (
 
 // Calls between nodes.
 const (
-	methodProbe = "seal.peer.look"  // sponsor to applicant: nonce -> boot id | token (only if unsealed)
+	methodProbe = "seal.peer.look"  // sponsor to any member: nonce -> boot id | token (only if unsealed)
 	methodApply = "seal.peer.apply" // applicant to sponsor: ticket | grant -> the wrapper key, encrypted under the challenge
 	methodProve = "seal.peer.prove" // sponsor to applicant: ticket | challenge, encrypted to the TPM -> MAC under the challenge
 )
@@ -42,6 +42,10 @@ type Node interface {
 	Keys() (*seal.Barrier, []seal.Wrapper)
 	// Others returns the names of the other members.
 	Others(ctx context.Context) []string
+	// Unseen returns the other members that this node has not seen unsealed at their present address.
+	Unseen() []string
+	// SeenUnsealed reports that a member has proved that it is unsealed, and has the given address.
+	SeenUnsealed(name, addr string)
 	// Trusted returns nil if the peer is a member and presents that member's current node id and certificate key.
 	Trusted(transport.Peer) error
 	// Confirm returns nil once this node knows every change that was acknowledged before the call.

@@ -45,6 +45,7 @@ type process struct {
 	barrier   *seal.Barrier
 	handlers  map[string]transport.Handler
 	applicant *Applicant
+	sponsor   *Sponsor // responds to probes
 }
 
 var errRemoved, errAudit, errNoLeader = errors.New("no member"), errors.New("the audit disk is full"), errors.New("no leader")
@@ -122,6 +123,7 @@ func (w *world) check(err error) {
 func (w *world) start(name string) *process {
 	p := &process{w: w, hello: transport.Hello{Name: name, NodeID: "id-" + name, PeerAddr: name + ":1"}, at: name + ":1", handlers: map[string]transport.Handler{}}
 	p.applicant = NewApplicant(p, p, w.tpm)
+	p.sponsor = NewSponsor(p, p, nil)
 	w.answers[name] = p
 	return p
 }
@@ -171,7 +173,7 @@ func TestWhoIsUnsealed(t *testing.T) {
 		"moved, with its old process's tokens": {func(w *world, p *process) {
 			p.at, p.hello.PeerAddr, p.handlers[methodProbe] = "x:1", "x:1", w.b.handlers[methodProbe]
 			w.pass(0)
-			p.handlers[methodProbe] = p.applicant.serveProbe
+			p.handlers[methodProbe] = p.sponsor.serveProbe
 		}, errWasSealed},
 		"sealed by an operator before": {func(w *world, p *process) {
 			w.answers["b"], w.b.barrier = w.b, nil
@@ -272,8 +274,12 @@ func FuzzMessages(f *testing.F) {
 				t.Errorf("%s is answered without an application", method)
 			}
 		}
-		if answer, _ := p.applicant.serveProbe(t.Context(), transport.Peer{}, message); len(answer) > len(id{}) {
+		if answer, _ := p.sponsor.serveProbe(t.Context(), transport.Peer{}, message); len(answer) > len(id{}) {
 			t.Error("a sealed node has a token")
 		}
 	})
 }
+
+func (*process) Unseen() []string { return nil }
+
+func (*process) SeenUnsealed(string, string) {}

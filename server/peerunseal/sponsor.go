@@ -44,12 +44,13 @@ var (
 	errWrongProof     = errors.New("the node did not prove that it has its TPM")
 )
 
-// Sponsor unseals restarted members that are set up to be unsealed by their peers. Every node runs a Sponsor, but it
-// makes no calls if there are no such members.
+// Sponsor unseals restarted members that are set up to be unsealed by their peers. Every node runs a Sponsor, which
+// also learns the addresses of unsealed members. Once it has those, it calls only the members that it may unseal.
 type Sponsor struct {
 	node            Node
 	net             Network
 	configuredAddrs map[string]string
+	bootID          id
 
 	mu      sync.Mutex
 	barrier *seal.Barrier // guarded by mu: the barrier that was in use when sightings was filled
@@ -67,32 +68,39 @@ type sighting struct {
 	unsealedBootIDs []id // ids of the member's processes that this node has unsealed since the probe
 }
 
-// NewSponsor returns a Sponsor and registers its handler for applicants. The parameter configured maps the members'
+// NewSponsor returns a Sponsor and registers its handlers. The parameter configured maps the members'
 // names to their addresses in this node's configuration.
 func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
-	s := &Sponsor{node: node, net: net, configuredAddrs: configured, sightings: map[string]*sighting{},
-		refusalAuditedAt: map[string]time.Duration{}}
+	s := &Sponsor{node: node, net: net, configuredAddrs: configured, bootID: newID(),
+		sightings: map[string]*sighting{}, refusalAuditedAt: map[string]time.Duration{}}
+	net.Handle(methodProbe, transport.AnyPeer, s.serveProbe)
 	net.Handle(methodApply, func(_ context.Context, p transport.Peer) error { return node.Trusted(p) }, s.serveApply)
 	return s
 }
 
-// Run periodically calls ProbeAll while this node is unsealed, until ctx ends.
+// Run periodically probes the members while this node is unsealed, until ctx ends.
 func (s *Sponsor) Run(ctx context.Context) {
 	for tick.Wait(ctx, probeEvery) {
 		if barrier, wrappers := s.node.Keys(); barrier != nil {
-			s.ProbeAll(ctx, barrier, wrappers)
+			s.ProbeAll(ctx, barrier, wrappers, s.node.Unseen()...)
 		}
 	}
 }
 
-// ProbeAll calls the members that are set up to be unsealed by their peers, and records which of them are unsealed now.
-func (s *Sponsor) ProbeAll(ctx context.Context, barrier *seal.Barrier, wrappers []seal.Wrapper) {
-	var looks sync.WaitGroup
+// ProbeAll calls the members that are set up to be unsealed by their peers, and the given others. It records which of
+// them are unsealed now.
+func (s *Sponsor) ProbeAll(ctx context.Context, barrier *seal.Barrier, wrappers []seal.Wrapper, others ...string) {
 	for _, w := range wrappers {
 		if name, ok := strings.CutPrefix(w.Name, provider.SchemePeer); ok && name != s.node.Hello().Name {
-			// If a member does not respond, its last sighting simply gets older.
-			looks.Go(func() { _, _ = s.probe(ctx, barrier, name) })
+			others = append(others, name)
 		}
+	}
+	slices.Sort(others)
+
+	var looks sync.WaitGroup
+	for _, name := range slices.Compact(others) {
+		// If a member does not respond, its last sighting simply gets older.
+		looks.Go(func() { _, _ = s.probe(ctx, barrier, name) })
 	}
 	looks.Wait()
 }
@@ -116,7 +124,25 @@ func (s *Sponsor) probe(ctx context.Context, barrier *seal.Barrier, name string)
 	_, err = barrier.OpenToken(purposeProbe, probeClaim(nonce, now.bootID, now.peer.Hello), token)
 	now.unsealed = err == nil
 	s.recordSighting(barrier, now)
+	if now.unsealed {
+		s.node.SeenUnsealed(name, now.peer.PeerAddr)
+	}
 	return now, nil
+}
+
+// serveProbe tells a peer the random id of this process, which changes at every restart. If the node is unsealed, it
+// adds a token that proves so.
+func (s *Sponsor) serveProbe(_ context.Context, _ transport.Peer, message []byte) ([]byte, error) {
+	nonce, _, err := cutID(message)
+	if err != nil {
+		return nil, err
+	}
+	var token []byte
+	if barrier, _ := s.node.Keys(); barrier != nil {
+		// There is no token if the node was sealed in the meantime.
+		token, _ = barrier.SealToken(purposeProbe, probeClaim(nonce, s.bootID, s.node.Hello()), nil)
+	}
+	return slices.Concat(s.bootID[:], token), nil
 }
 
 func (s *Sponsor) recordSighting(barrier *seal.Barrier, now sighting) {

@@ -326,7 +326,7 @@ func (b *builder) putPolicy(f *loadedRecord, body *kms.Policy) {
 	}
 	p := Policy{Record: f.ref.ID}
 	if !f.record.Deleted {
-		p.Revision, p.Document = f.record.Revision, newDocument(policy.KeyPolicy, body.Document)
+		p.Revision, p.Document = f.record.Revision, KeyDocument(body)
 		a.shareDefaultPolicy(&p)
 	}
 	b.setPolicy(r, old.key(), p)

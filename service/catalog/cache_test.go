@@ -112,7 +112,7 @@ func (l *cacheLab) seal(s *auth.Session) string {
 
 func (l *cacheLab) nextLevel() {
 	if taken := l.FSM.View().Level(); taken < fsm.NewestLevel {
-		l.commit(fsm.Write{Kind: fsm.KindLevel, ID: fsm.LevelID(taken + 1), Revision: 1, Body: []byte{0}})
+		l.commit(fsm.Write{Kind: fsm.KindLevel, ID: fsm.LevelID(level.Next(taken)), Revision: 1, Body: []byte{0}})
 	}
 }
 

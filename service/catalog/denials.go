@@ -2,8 +2,6 @@ package catalog
 
 import (
 	"errors"
-	"path"
-	"strings"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -28,18 +26,14 @@ func (d IdleDenial) String() string {
 // up, because that would reveal whether they exist.
 func IdleDenials(v *View, account string, d *policy.Document) (idle []IdleDenial, err error) {
 	for _, arn := range d.DeniedPrincipals() {
-		parts := strings.SplitN(arn, ":", 6) // The parser has checked the form.
-		if parts[4] != account {
+		name, _ := nameIn(arn) // The parser has checked the form.
+		if name.account != account {
 			continue
 		}
 
-		name, isSession := path.Base(parts[5]), parts[2] == "sts"
-		if isSession {
-			name = path.Base(path.Dir(parts[5]))
-		}
 		denial, applies := IdleDenial{ARN: arn}, false
 		for _, kind := range []string{kms.TypeUser, kms.TypeRole} {
-			who, err := v.Identity(account, kms.IdentityKey(kind, name))
+			who, err := v.Identity(account, kms.IdentityKey(kind, name.name))
 			if errors.Is(err, ErrNotFound) {
 				continue
 			}
@@ -47,9 +41,8 @@ func IdleDenials(v *View, account string, d *policy.Document) (idle []IdleDenial
 				return nil, err
 			}
 
-			sessions := "arn:" + v.session.partition + ":sts::" + account + ":assumed-role/" + who.Name + "/"
-			applies = applies || who.arn == arn || (kind == kms.TypeRole && strings.HasPrefix(arn, sessions))
-			if denial.Near == "" || !strings.HasPrefix(parts[5], "user/") {
+			applies = applies || who.hasARN(v, arn)
+			if denial.Near == "" || name.kind == kms.TypeRole {
 				denial.Near = who.arn
 			}
 		}

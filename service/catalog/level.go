@@ -17,10 +17,10 @@ func (v *View) Taken(f *level.Feature) bool {
 	return level.Taken(v.state, f)
 }
 
-// NodesOnEarlierRelease returns the names of the nodes that run an earlier release.
+// NodesOnEarlierRelease returns the names of the nodes that run a release before 6.
 func (v *View) NodesOnEarlierRelease() (names []string) {
 	v.ReadUnguarded("all nodes")
-	for _, n := range level.Behind(v.state, level.Newest) {
+	for _, n := range level.Behind(v.state, level.Discards.Level) {
 		names = append(names, n.Name)
 	}
 	return names

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
@@ -14,41 +14,6 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
-
-// Document is a policy document stored in a record. It is compiled on first use, once for each revision of the record.
-type Document struct {
-	Text string
-
-	kind     policy.Kind
-	once     sync.Once
-	compiled *policy.Document
-}
-
-// newDocument returns a Document for text, or nil if text is empty.
-func newDocument(kind policy.Kind, text string) *Document {
-	if text == "" {
-		return nil
-	}
-	return &Document{Text: text, kind: kind}
-}
-
-// Policy returns the compiled document. It returns nil if the document does not parse, and a nil policy denies
-// everything.
-func (d *Document) Policy() *policy.Document {
-	if d == nil {
-		return nil
-	}
-	d.once.Do(func() { d.compiled, _ = policy.Parse(d.kind, d.Text) })
-	return d.compiled
-}
-
-// String returns the document's text, or "" if d is nil.
-func (d *Document) String() string {
-	if d == nil {
-		return ""
-	}
-	return d.Text
-}
 
 // Identity is a root, user, group or role.
 type Identity struct {
@@ -59,6 +24,7 @@ type Identity struct {
 	arn    string
 	inline []inlinePolicy // sorted by name
 	trust  *Document
+	notice atomic.Uint32 // a Notice, or 0
 }
 
 // inlinePolicy has the ID by which decisions name the policy, so that all principals of an identity share that string.
@@ -154,7 +120,7 @@ func (b *builder) putIdentity(f *loadedRecord, body *kms.Identity) {
 		p.identities.Delete(body.Key())
 		return
 	}
-	i := &Identity{Identity: *body, Record: f.ref.ID, Revision: f.record.Revision, trust: newDocument(policy.TrustPolicy, body.Trust)}
+	i := &Identity{Identity: *body, Record: f.ref.ID, Revision: f.record.Revision, trust: TrustDocument(body)}
 	i.arn = body.ARN(b.partition)
 	for _, name := range slices.Sorted(maps.Keys(body.Inline)) {
 		document := newDocument(policy.IdentityPolicy, body.Inline[name])

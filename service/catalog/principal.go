@@ -73,6 +73,7 @@ func (v *View) credential(accessKeyID string) (*auth.Credential, bool) {
 func (v *View) describe(p *auth.Principal, t *tenant, who *Identity) {
 	p.Account, p.ARN, p.UserID, p.Type, p.Name = who.Account, who.arn, who.ID, who.Type, who.Name
 	p.Operator, p.Tags = t.account.Operator, who.Tags
+	p.Holder = who.Holder()
 	p.Refs = append(p.Refs, who.ref(), auth.Ref{Kind: uint8(fsm.KindAccount), ID: string(t.account.Record), Revision: t.account.Revision})
 	v.addPolicies(p, t, who)
 	for _, name := range who.Groups {

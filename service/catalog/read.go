@@ -3,7 +3,6 @@ package catalog
 import (
 	"iter"
 
-	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/parallel"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -129,5 +128,5 @@ func (b *builder) policy(state *fsm.View, ref fsm.Ref) Policy {
 		logUnreadable(b.log, ref, err)
 		return Policy{Record: ref.ID}
 	}
-	return Policy{Record: ref.ID, Revision: r.Revision, Document: newDocument(policy.KeyPolicy, body.(*kms.Policy).Document)}
+	return Policy{Record: ref.ID, Revision: r.Revision, Document: KeyDocument(body.(*kms.Policy))}
 }

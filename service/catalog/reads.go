@@ -142,7 +142,7 @@ func (v *View) readKeyringAndLevel() {
 	if taken := v.state.Level(); taken > fsm.FirstLevel {
 		v.read(fsm.KindRestore, fsm.SwitchID)
 		if taken < level.Newest {
-			v.read(fsm.KindLevel, fsm.LevelID(taken+1))
+			v.read(fsm.KindLevel, fsm.LevelID(level.Next(taken)))
 		}
 	}
 }

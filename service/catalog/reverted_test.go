@@ -20,7 +20,7 @@ var excusedFields = map[string]string{
 		Transit.Type Transit.KeySize Transit.Convergent
 		Alias.Scope Alias.Name Setting.Name SecretID.Account SecretID.Role SecretID.Identity
 		Grant.Scope Grant.KeyID Grant.ID Grant.Name Grant.GranteePrincipal Grant.RetiringPrincipal Grant.Operations
-		Grant.Constraints Grant.Issuer Grant.IssuingAccount Grant.Created
+		Grant.Constraints Grant.Issuer Grant.IssuingAccount Grant.Created Grant.Bindings
 		Suspension.Account Suspension.Issuer Suspension.Name`,
 	"it is bookkeeping that nobody sets": `Alias.Created Alias.Updated Setting.Changed Setting.Longest Rotation.Next
 		Key.Destroying Material.Created Material.WaitingSince Material.Epoch
@@ -30,6 +30,7 @@ var excusedFields = map[string]string{
 	"it changes with the deletion, which is reported": `DeletionNote.Requester DeletionNote.Name`,
 	"it is reported if the backup has the deletion":   `DeletionNote.RejectedBy`,
 	"either the key or its policy record is reported": `Key.DefaultPolicy Policy`,
+	"the deleted identity is reported":                `Suspension.FirstID Suspension.LastID`,
 	"each replica is reported as a key":               `MultiRegion.Regions`,
 	"a restore ends secret ids with counted uses":     `SecretID.UsesLeft SecretID.Epoch`,
 	"package backup compares the validity of tokens":  `Suspension.Generation`,

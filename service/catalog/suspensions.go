@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"path"
 	"slices"
@@ -32,10 +33,14 @@ func linkRef(l auth.Link) fsm.Ref { return fsm.Ref{Kind: fsm.KindSuspension, ID:
 // appendLink adds the link to an identity, unless it is there already.
 func (v *View) appendLink(all []auth.Link, account, issuer, name string) []auth.Link {
 	record := [16]byte([]byte(v.IDs().Suspension(account, issuer, name).ID))
-	if slices.ContainsFunc(all, func(l auth.Link) bool { return l.Record == record }) {
+	if hasLink(all, record) {
 		return all
 	}
 	return append(all, auth.Link{Record: record})
+}
+
+func hasLink(all []auth.Link, record [16]byte) bool {
+	return slices.ContainsFunc(all, func(l auth.Link) bool { return l.Record == record })
 }
 
 // SessionLinks returns the identities that a session is derived from. For a session that does not list them, it returns
@@ -62,6 +67,30 @@ func (v *View) SessionLinks(s *auth.Session) (all []auth.Link) {
 		all = v.appendLink(all, account, "", kms.IdentityKey(kms.TypeRole, path.Dir(session)))
 	}
 	return v.appendLink(all, s.Account, "", kms.IdentityKey(kms.TypeRole, s.Role))
+}
+
+// providerLink returns the link to the identity provider or trust anchor from which a session comes, if there is one.
+// Deleting the provider raises its generation.
+func (v *View) providerLink(s *auth.Session) []auth.Link {
+	if o := s.KnownOrigin(); o != nil && strings.HasPrefix(o.Issuer, "arn:") && !s.Certificate {
+		return v.appendLink(nil, o.Account, o.Issuer, "")
+	}
+	return nil
+}
+
+// linksToCheck is SessionLinks with the link to the provider. A session that lacks that link is judged by its time.
+func (v *View) linksToCheck(s *auth.Session) []auth.Link {
+	all := v.SessionLinks(s)
+	for _, l := range v.providerLink(s) {
+		if hasLink(all, l.Record) {
+			continue
+		}
+		if record, err := v.Suspension(linkRef(l)); err == nil && record.Generation < s.Issued {
+			l.Generation = record.Generation
+		}
+		all = append(slices.Clip(all), l)
+	}
+	return all
 }
 
 // CallerLinks returns the identities on whose behalf a caller acts.
@@ -91,8 +120,15 @@ func (v *View) SetOrigin(s *auth.Session, caller *auth.Principal) error {
 	if s.Links = v.CallerLinks(caller); s.Role != "" {
 		s.Links = v.appendLink(s.Links, s.Account, "", kms.IdentityKey(kms.TypeRole, s.Role))
 	}
+	others := 1 // the origin
+	for _, l := range v.providerLink(s) {
+		others++
+		if !hasLink(s.Links, l.Record) {
+			s.Links = append(s.Links, l)
+		}
+	}
 	if len(s.Links) > auth.MaxLinks {
-		return kms.Errorf(kms.CodeValidation, "A role chain can have at most %d different roles.", auth.MaxLinks-1)
+		return kms.Errorf(kms.CodeValidation, "A role chain can have at most %d different roles.", auth.MaxLinks-others)
 	}
 	for i, l := range s.Links { // The caller was authenticated in this view, so its own generations are current.
 		record, err := v.Suspension(linkRef(l))
@@ -108,7 +144,7 @@ func (v *View) SetOrigin(s *auth.Session, caller *auth.Principal) error {
 }
 
 // CheckSuspensions returns ErrSuspended if a suspension has ended the session.
-func (v *View) CheckSuspensions(s *auth.Session) error { return v.checkLinks(s, v.SessionLinks(s)) }
+func (v *View) CheckSuspensions(s *auth.Session) error { return v.checkLinks(s, v.linksToCheck(s)) }
 
 func (v *View) checkLinks(s *auth.Session, links []auth.Link) error {
 	for _, l := range links {
@@ -130,7 +166,7 @@ func (v *View) unsuspended(p *auth.Principal, s *auth.Session) bool {
 	if !v.Taken(level.Suspensions) {
 		return true
 	}
-	links := v.SessionLinks(s)
+	links := v.linksToCheck(s)
 	p.Refs = slices.Grow(slices.Clip(p.Refs), len(links)) // The principal of an access key shares its slice.
 	recorded := false
 	for _, l := range links {
@@ -167,7 +203,7 @@ func (v *View) isSuspended(who *Identity) bool {
 // SuspendedName names the subject of a suspension in reports.
 func SuspendedName(s *kms.Suspension) string {
 	if s.Issuer != "" {
-		return kms.Printable(s.Name) + " at " + s.Issuer
+		return cmp.Or(kms.Printable(s.Name), "everyone") + " at " + s.Issuer
 	}
 	if s.Name == kms.IdentityKey(kms.TypeRoot, "") {
 		return kms.AccessRoot

@@ -70,7 +70,8 @@ func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *
 		if r.workLeft--; r.workLeft < 0 {
 			return false
 		}
-		if slices.Contains(g.Operations, operation) && r.withinGrant(g, operation) {
+		if slices.Contains(g.Operations, operation) && g.Admits(grantee, r.Principal.Holder) &&
+			r.withinGrant(g, operation) {
 			found = g
 		}
 		return found == nil
@@ -139,8 +140,10 @@ type retireGrants struct {
 func (t *retireGrants) Granted(*policy.Request) (id string, via policy.Via, ok bool) {
 	g := t.grant
 	for _, as := range t.request.namesOf(t.request.Principal) {
-		if as.arn == g.RetiringPrincipal || as.arn == g.GranteePrincipal && slices.Contains(g.Operations, "RetireGrant") ||
-			as.arn == g.IssuingAccount && as.via == policy.ViaDirect {
+		isNamed := as.arn == g.RetiringPrincipal ||
+			(as.arn == g.GranteePrincipal && slices.Contains(g.Operations, "RetireGrant"))
+		isIssuer := as.arn == g.IssuingAccount && as.via == policy.ViaDirect
+		if isIssuer || (isNamed && g.Admits(as.arn, t.request.Principal.Holder)) {
 			return g.ID, as.via, true
 		}
 	}

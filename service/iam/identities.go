@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -211,6 +212,16 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	if err := releaseName(r, c, i); err != nil {
 		return nil, err
 	}
+	if s != group && r.View.Taken(level.Bindings) {
+		if i.Predecessor, err = catalog.Predecessor(r.View, i.Account, i.Key()); err != nil {
+			return nil, err
+		}
+	}
+	if s == role {
+		if err := acceptTrust(r, i, nil); err != nil {
+			return nil, err
+		}
+	}
 	c.Answer = identityAnswer(r, i)
 	return c, c.Put(r, ref, i, scope)
 }
@@ -219,9 +230,9 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 func identityEntry(r *gate.Request, i *kms.Identity) kms.IdentityEntry {
 	return kms.IdentityEntry{Name: i.Name, ID: i.ID, ARN: i.ARN(r.Partition), Path: i.Path, CreatedAt: kms.Time(i.Created),
 		Suspended:           i.Disabled,
-		PermissionsBoundary: i.Boundary, Tags: i.Tags, Description: i.Description, AssumeRolePolicyDocument: i.Trust,
-		ClaimTags:          i.ClaimTags,
-		MaxSessionDuration: int(i.MaxSession), SessionsValidFrom: kms.When(i.ValidFrom), Logins: i.Logins}
+		PermissionsBoundary: i.Boundary, Tags: i.Tags, Description: i.Description, ClaimTags: i.ClaimTags,
+		AssumeRolePolicyDocument: catalog.TrustDocument(i).Shown(r.View, i.Account),
+		MaxSessionDuration:       int(i.MaxSession), SessionsValidFrom: kms.When(i.ValidFrom), Logins: i.Logins}
 }
 
 // identityAnswer returns the response that carries a user, group or role.

@@ -172,7 +172,17 @@ func deleteProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (*gat
 		if err != nil {
 			return nil, err
 		}
+		arn := p.ARN(r.Partition)
+		if origin := r.Principal.Origin; origin != nil && origin.Issuer == arn {
+			return nil, kms.Errorf(kms.CodeDeleteConflict, "Your own session comes from %s, and deleting it would end "+
+				"that session. Use other credentials. To change it and keep its sessions, run 'lockstep %s update'.",
+				kms.Printable(p.Name), kind)
+		}
+
 		c := &gate.Change{Event: "provider.deleted", Answer: &kms.Empty{}}
+		if err := endSessions(r, c, &kms.Suspension{Account: p.Account, Issuer: arn}, ""); err != nil {
+			return nil, err
+		}
 		last := p.Provider
 		last.ClientSecret = nil // The tombstone keeps this body.
 		return c, c.Delete(r, fsm.Ref{Kind: fsm.KindProvider, ID: p.Record}, &last)

@@ -59,7 +59,7 @@ func makeRoom(r *gate.Request, kind fsm.Kind, account, roleID string, ofRole, of
 // isReplaceable is like hasEnded, but waits less for the last request of a used-up token.
 func isReplaceable(v *catalog.View, ref fsm.Ref, now int64) (tombstone any, ended bool) {
 	record, _ := v.State().Get(ref.Kind, ref.ID)
-	tombstone, ended = hasEnded(v, ref, record, now)
+	tombstone, ended = hasEnded(v, ref, record, now, nil) // It is no suspension.
 	if age := now - record.Stamp; !ended && ref.Kind == fsm.KindStoredToken && age >= lastUseTimeWhenFull &&
 		age <= lastUseTime {
 		t, s, err := v.StoredToken(ref)

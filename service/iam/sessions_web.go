@@ -135,6 +135,7 @@ func allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*we
 	if untagged != "" {
 		r.Logger.InfoContext(r.Ctx, "the session tags of a web identity are left out",
 			"role", w.role, "reason", untagged)
+		i.Notice(catalog.DroppedTags)
 	}
 	if w.tags, err = withClaimTags(r, i, claims, asks.Tags); err != nil {
 		return nil, err
@@ -147,11 +148,10 @@ func allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*we
 	return &webSession{i, p, claims.Subject, webAudience(claims), w, asks.TransitiveTagKeys, longest}, nil
 }
 
-// ignoredTagsReason returns why a token's session tags are ignored for a role, or "" if they apply. A trust policy that
-// does not mention sts:TagSession is assumed to predate session tags, so logins succeed without the tags. A trust
-// policy that mentions the action decides whether the tags are allowed.
+// ignoredTagsReason returns why a token's session tags are ignored for a role, or "" if they apply. A trust policy from
+// before level 10 that does not mention sts:TagSession has always let logins succeed without the tags.
 func ignoredTagsReason(r *gate.Request, i *catalog.Identity) string {
-	if !r.Principal.NamedIn(i.TrustPolicy(), tagSessionAction) {
+	if !i.StrictTags && !r.Principal.NamedIn(i.TrustPolicy(), tagSessionAction) {
 		return "The trust policy has no statement that allows " + tagSessionAction + " to the issuer's tokens."
 	}
 	if err := r.View.RequireLevel(level.SessionTags); err != nil {

@@ -101,15 +101,26 @@ func planSuspension(r *gate.Request, t *accessTarget, s kms.Suspension, event st
 }
 
 // endDerivedSessions ends the sessions that are derived from a user or role that is being deleted, and frees its name.
-// The record belongs to no scope, so that deletions neither need nor use up the room for suspensions.
 func endDerivedSessions(r *gate.Request, c *gate.Change, i *kms.Identity) error {
-	if i.Type == kms.TypeGroup || !r.View.Taken(level.Suspensions) {
+	if i.Type == kms.TypeGroup {
 		return nil
 	}
-	ref := r.View.IDs().Suspension(i.Account, "", i.Key())
+	return endSessions(r, c, &kms.Suspension{Account: i.Account, Name: i.Key()}, i.ID)
+}
+
+// endSessions raises the generation of a name that is being deleted. The parameter id is that of a user or role. The
+// record belongs to no scope, so that deletions neither need nor use up the room for suspensions.
+func endSessions(r *gate.Request, c *gate.Change, s *kms.Suspension, id string) error {
+	if !r.View.Taken(level.Suspensions) {
+		return nil
+	}
+	ref := r.View.IDs().Suspension(s.Account, s.Issuer, s.Name)
 	old, _ := r.View.Suspension(ref) // An unreadable record is replaced.
-	return c.Put(r, ref, &kms.Suspension{Schema: 1, Account: i.Account, Name: i.Key(),
-		Generation: nextGeneration(r, old)})
+	s.Schema, s.Generation = 1, nextGeneration(r, old)
+	if r.View.Taken(level.Bindings) {
+		s.FirstID, s.LastID = cmp.Or(old.FirstID, id), id
+	}
+	return c.Put(r, ref, s)
 }
 
 // releaseName ends the suspension of a name whose identity is being created. Its sessions remain revoked.

@@ -3,6 +3,7 @@ package iam
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ const (
 	// keepSuspension is how long the record of an ended suspension stays. It far outlasts every sealed session, and the
 	// stored tokens that it ended are deleted before it.
 	keepSuspension = 30 * 24 * time.Hour
+	searchEvery    = 24 * time.Hour
 )
 
 // Sweeper deletes the lists in which every revoked session has expired. Other lists lose their expired entries when
@@ -25,6 +27,8 @@ const (
 // The zero value is ready for use.
 type Sweeper struct {
 	last atomic.Int64 // the time of the last complete sweep, in Unix ms
+	// lastSearch is the time of the last search of all policies, which the records of deleted names need.
+	lastSearch atomic.Int64
 }
 
 // Sweep does nothing if it completed less than sweepEvery ago.
@@ -38,11 +42,21 @@ func (s *Sweeper) Sweep(ctx context.Context, g *gate.Gate) error {
 	if kms.Time(now).Sub(kms.Time(s.last.Load())).Abs() < sweepEvery {
 		return nil
 	}
+
+	mayGo := func(fsm.Ref) bool { return false }
+	if kms.Time(now).Sub(kms.Time(s.lastSearch.Load())).Abs() >= searchEvery {
+		// A policy that is written after the search can lose only a principal that does not exist yet.
+		needed := sync.OnceValue(func() map[fsm.Ref]bool {
+			s.lastSearch.Store(now)
+			return catalog.NamesAwaitingHolders(r.View.Peek("a later policy awaits no deleted identity"))
+		})
+		mayGo = func(ref fsm.Ref) bool { return !needed()[ref] }
+	}
 	for _, kind := range []fsm.Kind{fsm.KindRevocations, fsm.KindSecretID, fsm.KindStoredToken, fsm.KindSuspension} {
 		var from, next fsm.ID
 		for more := true; more; from = next {
 			more, err = r.Commit(ctx, func() (c *gate.Change, err error) {
-				c, next, err = planSweep(r, kind, from, now)
+				c, next, err = planSweep(r, kind, from, now, mayGo)
 				return c, err
 			})
 			if err != nil {
@@ -55,7 +69,9 @@ func (s *Sweeper) Sweep(ctx context.Context, g *gate.Gate) error {
 }
 
 // planSweep returns the change that deletes the next ended records, or nil if there are none, and the id of the last.
-func planSweep(r *gate.Request, kind fsm.Kind, from fsm.ID, now int64) (c *gate.Change, last fsm.ID, err error) {
+// The record of a deleted user or role has ended only if mayGo says so.
+func planSweep(r *gate.Request, kind fsm.Kind, from fsm.ID, now int64, mayGo func(fsm.Ref) bool) (
+	c *gate.Change, last fsm.ID, err error) {
 	c = &gate.Change{Event: "login.expired"}
 	if kind == fsm.KindRevocations {
 		c.Event = "session.revocations_expired"
@@ -63,7 +79,7 @@ func planSweep(r *gate.Request, kind fsm.Kind, from fsm.ID, now int64) (c *gate.
 	all := r.View.Peek("a record that stays is left to the next sweep")
 	all.State().Ascend(kind, from, func(id fsm.ID, record fsm.Record) bool {
 		ref := fsm.Ref{Kind: kind, ID: id}
-		if tombstone, ended := hasEnded(all, ref, record, now); ended {
+		if tombstone, ended := hasEnded(all, ref, record, now, mayGo); ended {
 			last, err = id, c.Delete(r, ref, tombstone)
 		}
 		return err == nil && len(c.Writes) < sweepBatch
@@ -74,7 +90,8 @@ func planSweep(r *gate.Request, kind fsm.Kind, from fsm.ID, now int64) (c *gate.
 	return c, last, nil
 }
 
-func hasEnded(v *catalog.View, ref fsm.Ref, record fsm.Record, now int64) (tombstone any, ended bool) {
+func hasEnded(v *catalog.View, ref fsm.Ref, record fsm.Record, now int64, mayGo func(fsm.Ref) bool) (
+	tombstone any, ended bool) {
 	roleIsGone := func(account, name string, differs func(*catalog.Identity) bool) bool {
 		i, err := v.Identity(account, kms.IdentityKey(kms.TypeRole, name))
 		return errors.Is(err, catalog.ErrNotFound) || err == nil && differs(i)
@@ -97,7 +114,7 @@ func hasEnded(v *catalog.View, ref fsm.Ref, record fsm.Record, now int64) (tombs
 			return nil, false
 		}
 		s, err := v.Suspension(ref)
-		return &kms.Suspension{Schema: 1}, err == nil && s.Since == 0
+		return &kms.Suspension{Schema: 1}, err == nil && s.Since == 0 && (s.LastID == "" || mayGo(ref))
 	}
 	list, err := v.Revoked(ref)
 	// A list that cannot be decrypted ends every session that it might hold, until all of those have expired.

@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
@@ -41,8 +42,8 @@ type Token struct {
 	Renewable              bool          // whether kms.OpRenewOwnSession can prolong the session now
 	UsesLeft               int
 	Settings               kms.RoleLogins // those of the role, if the session is stored
-	// MountDefined reports whether an operator has defined the call's auth mount for the caller's account.
-	MountDefined bool
+	// KeyIsToken reports whether a login with this access key at the call's auth mount returns the key itself.
+	KeyIsToken bool
 }
 
 func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
@@ -54,13 +55,12 @@ func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if vaultrules.Of(r).AuthMount != "" {
-		r.ReplaceNote("authMount", kms.Printable(vaultrules.Of(r).AuthMount))
-		m, defined, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
-		if err != nil {
-			return nil, err
+	if mount := vaultrules.Of(r).AuthMount; mount != "" {
+		r.ReplaceNote("authMount", kms.Printable(mount))
+		t.KeyIsToken = !catalog.AccessKeyLoginsAreSessions(r.View, mount, p.Account)
+		if who, err := r.View.Identity(p.Account, kms.IdentityKey(p.Type, p.Name)); err == nil && t.KeyIsToken {
+			who.Notice(catalog.KeyGivenAsToken)
 		}
-		t.MountDefined = defined && m.Account == p.Account
 	}
 	if !q.Renew || p.Session == nil || t.Child || t.Renewable {
 		return t, nil

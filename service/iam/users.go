@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -178,20 +179,23 @@ func createRole(r *gate.Request, q *kms.CreateRoleRequest) (*gate.Change, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkTrustDenials(r, i, ""); err != nil {
-		return nil, err
-	}
 	return c, checkClaimTags(r, i, nil)
 }
 
-// checkTrustDenials refuses a role's new trust policy if it adds a Deny that applies to nobody.
-func checkTrustDenials(r *gate.Request, i *kms.Identity, oldTrust string) error {
+// acceptTrust prepares a role's new trust policy for storage. It refuses one that adds a Deny that applies to nobody.
+// A new role has no old policy.
+func acceptTrust(r *gate.Request, i *kms.Identity, old *catalog.Document) error {
 	parsed, err := policy.Parse(policy.TrustPolicy, i.Trust)
 	if err != nil {
 		return err
 	}
-	old, _ := policy.Parse(policy.TrustPolicy, oldTrust) // A new role has none.
-	return gate.RefuseIdleDenials(r, parsed, old, i.ARN(r.Partition))
+	if err := gate.RefuseIdleDenials(r, parsed, old.Policy(), i.ARN(r.Partition)); err != nil {
+		return err
+	}
+
+	i.StrictTags = r.View.Taken(level.StrictTags)
+	i.Bindings, err = gate.BindPrincipals(r, parsed, old)
+	return err
 }
 
 func listRoles(r *gate.Request, q *kms.ListRequest) (any, error) {
@@ -236,10 +240,11 @@ func checkTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) error {
 
 func updateTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) (*gate.Change, error) {
 	return editIdentity(r, role, q.Name, "role.trust_changed", func(c *gate.Change, i *kms.Identity) error {
-		old := i.Trust
+		old := catalog.TrustDocument(i)
 		i.Trust = string(q.PolicyDocument)
+		err := acceptTrust(r, i, old)
 		c.Answer = identityAnswer(r, i)
-		return checkTrustDenials(r, i, old)
+		return err
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -160,14 +161,29 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 		return nil, kms.Errorf(kms.CodeValidation,
 			"Encryption context constraints apply only to cryptographic operations with symmetric encryption keys.")
 	}
+	if g.Bindings, err = catalog.Bind(r.View, g.GranteePrincipal, g.RetiringPrincipal); err != nil {
+		return nil, err
+	}
 	ids := r.View.IDs()
 	ref, scope := ids.Grant(k.Scope, k.ID, grantRecordName(r, g)), ids.GrantsOf(k.Scope, k.ID)
-	if body, err := liveGrant(r, ref); err != nil {
+	old, err := liveGrant(r, ref) // A grant with this name and these parameters may exist.
+	if err != nil {
 		return nil, err
-	} else if body != nil {
-		g = body // A grant with this name and these parameters already exists.
-	} else {
-		if err := r.RequireBelow(scope, limits.Grants, "The key "+k.ARN); err != nil {
+	}
+
+	dead := deadGrants(r, r.View.Peek("a dead grant that stays allows nothing").
+		GrantsTo(k.Scope, k.Raw, g.GranteePrincipal, "", maxReplacedGrants), ref)
+	switch {
+	case old != nil && !isDeleted(r.View, old, old.GranteePrincipal) && !isDeleted(r.View, old, old.RetiringPrincipal):
+		g = old
+	case old != nil:
+		g.ID = old.ID // Another ID would reveal the deletion to another account.
+	default:
+		err := r.RequireBelow(scope, limits.Grants, "The key "+k.ARN)
+		if err != nil {
+			dead = deadGrants(r, r.View.Grants(k.Scope, k.Raw, "", math.MaxInt), ref)
+		}
+		if err != nil && len(dead) == 0 {
 			return nil, err
 		}
 		if q.DryRun {
@@ -180,7 +196,47 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 	if c.Answer, err = grantAnswer(r, g); err != nil {
 		return nil, err
 	}
-	return c, c.Put(r, ref, g, scope)
+	if err := c.Put(r, ref, g, scope); err != nil { // A retry is answered from the first record.
+		return nil, err
+	}
+	for _, d := range dead {
+		if err := c.Delete(r, fsm.Ref{Kind: fsm.KindGrant, ID: d.Record}, grantTombstone(d)); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// grantTombstone leaves out what can make a grant large.
+func grantTombstone(g *catalog.Grant) *kms.Grant {
+	return &kms.Grant{Schema: 1, Scope: g.Scope, KeyID: g.KeyID, ID: g.ID, GranteePrincipal: g.GranteePrincipal,
+		RetiringPrincipal: g.RetiringPrincipal}
+}
+
+// isDeleted reports whether the grantee or retiring principal of a grant, whose ARN is given, was deleted.
+func isDeleted(v *catalog.View, g *kms.Grant, arn string) bool {
+	return catalog.DeletedID(v, arn, policy.Binding(g.Bindings[arn])) != ""
+}
+
+// isHidden reports whether ListGrants leaves a grant out. Terraform then creates it again, whereas it would reject a
+// unique ID as the grantee. The deletion of another account's identity is not revealed.
+func isHidden(r *gate.Request, g *catalog.Grant) bool {
+	v := r.View.Peek("a deleted identity never returns")
+	return catalog.IsOfAccount(g.GranteePrincipal, r.Scope.Account) && isDeleted(v, &g.Grant, g.GranteePrincipal)
+}
+
+// maxReplacedGrants is how many dead grants one CreateGrant deletes.
+const maxReplacedGrants = 32
+
+// deadGrants returns some of the grants that nobody can list and revoke, other than the one at a record. They count
+// toward the limit.
+func deadGrants(r *gate.Request, among []*catalog.Grant, except fsm.Ref) (dead []*catalog.Grant) {
+	for _, g := range among {
+		if len(dead) < maxReplacedGrants && g.Record != except.ID && isHidden(r, g) {
+			dead = append(dead, g)
+		}
+	}
+	return dead
 }
 
 // newGrant builds the grant that q describes, with a new random ID.
@@ -320,6 +376,9 @@ func findGrant(r *gate.Request, k *catalog.Key, id string) (*catalog.Grant, erro
 
 func grantList(r *gate.Request, p paging.Page, all []*catalog.Grant, place func(*catalog.Grant) string) *kms.ListGrantsAnswer {
 	shown, next := paging.Cut(p, all, place)
+	if r.Op == kms.OpListGrants {
+		shown = slices.DeleteFunc(shown, func(g *catalog.Grant) bool { return isHidden(r, g) })
+	}
 	return &kms.ListGrantsAnswer{NextMarker: next, Grants: paging.Each(shown, func(g *catalog.Grant) kms.GrantEntry {
 		return kms.GrantEntry{GrantID: g.ID, KeyID: kms.ARN(r.Partition, g.Scope, "key/"+g.KeyID), Name: g.Name,
 			GranteePrincipal: g.GranteePrincipal, RetiringPrincipal: g.RetiringPrincipal, Operations: g.Operations,

@@ -47,6 +47,7 @@ func Bind(t *gate.Table) {
 	bindRetirement(t)
 	t.QuestionHandlers[questionUsage] = gate.NewQuestionHandler(answerUsage)
 	t.QuestionHandlers[questionLastUses] = gate.NewQuestionHandler(answerLastUses)
+	t.QuestionHandlers[questionNotices] = gate.NewQuestionHandler(answerNotices)
 }
 
 // These are AWS KMS's limits on stored resources. The limits on a single request are in package validate.
@@ -261,7 +262,7 @@ func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transi
 	if err := allowTagNewKey(r, k, gate.Facts{Tags: q.Tags}); err != nil {
 		return nil, err
 	}
-	document, err := newPolicy(r, k, q.Policy, nil, q.BypassPolicyLockoutSafetyCheck)
+	stored, err := newPolicy(r, k, q.Policy, nil, q.BypassPolicyLockoutSafetyCheck)
 	if err != nil {
 		return nil, err
 	}
@@ -272,7 +273,7 @@ func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transi
 			return nil, err
 		}
 	}
-	if err := writePolicy(r, c, k, "", document); err != nil {
+	if err := writePolicy(r, c, k, "", stored); err != nil {
 		return nil, err
 	}
 	if err := writeNewKey(r, c, k); err != nil {
@@ -280,7 +281,7 @@ func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transi
 	}
 	noteKeyResource(r, k)
 	if q.AliasName != "" {
-		if err := aliasNewKey(r, c, k, document, q.AliasName); err != nil {
+		if err := aliasNewKey(r, c, k, stored.Document, q.AliasName); err != nil {
 			return nil, err
 		}
 	}

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -48,23 +49,37 @@ var allowAllPolicy = sync.OnceValue(func() *policy.Document {
 // every stored policy, and so also finds their faults.
 type lockSearch struct {
 	r      *gate.Request
+	view   *catalog.View
 	effort int
-	// compiled caches parsed policies by their text. The search does not use the catalog's cache, which would keep the
-	// policies in memory afterwards, even for keys that nobody uses.
+	// compiled caches parsed policies by their text and bindings. The search does not use the catalog's cache, which
+	// would keep the policies in memory afterwards, even for keys that nobody uses.
 	compiled   map[string]*policy.Document
 	candidates []*auth.Principal // identities of the account being searched, root first
-	found      []kms.LockedKey
-	faults     []kms.PolicyFault
+	loaded     int               // the limit with which candidates were read
+	answer     kms.ListLockedKeysAnswer
+}
+
+func newLockSearch(r *gate.Request, v *catalog.View) *lockSearch {
+	return &lockSearch{r: r, view: v, compiled: map[string]*policy.Document{},
+		answer: kms.ListLockedKeysAnswer{Keys: []kms.LockedKey{}, Faults: []kms.PolicyFault{}}}
+}
+
+// IsLocked reports whether nobody could change the policy of a key that is not stored yet.
+func IsLocked(r *gate.Request, k *kms.Key, p *kms.Policy) bool {
+	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the ID.
+	key := &catalog.Key{Key: *k, ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), Raw: raw,
+		Policy: catalog.Policy{Document: catalog.KeyDocument(p)}}
+	return newLockSearch(r, r.View.Peek("a locked key is only reported")).lockOf(key) == kms.LockNow
 }
 
 func (s *lockSearch) isFull() bool {
-	return s.effort >= maxLockedEffort || len(s.found)+len(s.faults) >= lockedPageSize
+	return s.effort >= maxLockedEffort || len(s.answer.Keys)+len(s.answer.Faults) >= lockedPageSize
 }
 
 // page returns what was found. The next page begins after the key with the given ID.
 func (s *lockSearch) page(at kms.Scope, last [16]byte) *kms.ListLockedKeysAnswer {
-	marker := at.Account + "/" + at.Region + "/" + hex.EncodeToString(last[:])
-	return &kms.ListLockedKeysAnswer{Keys: s.found, Faults: s.faults, NextMarker: marker}
+	s.answer.NextMarker = at.Account + "/" + at.Region + "/" + hex.EncodeToString(last[:])
+	return &s.answer
 }
 
 func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) {
@@ -75,13 +90,17 @@ func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	s := &lockSearch{r: r, compiled: map[string]*policy.Document{}, found: []kms.LockedKey{},
-		faults: []kms.PolicyFault{}}
+	s := newLockSearch(r, r.View)
+	if q.Marker == "" {
+		if err := s.collectNotices(); err != nil {
+			return nil, err
+		}
+	}
 	regions := slices.Sorted(maps.Keys(r.View.KeyRegions()))
 	v := r.View
 	for page := v.Accounts("", lockedPageSize); len(page) > 0; page = v.Accounts(page[len(page)-1].ID, lockedPageSize) {
 		for _, account := range page {
-			s.candidates = nil
+			s.loaded, s.candidates = 0, nil
 			if account.ID > from.Account {
 				s.searchIdentities(account.ID)
 				if s.isFull() {
@@ -102,7 +121,7 @@ func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) 
 			}
 		}
 	}
-	return &kms.ListLockedKeysAnswer{Keys: s.found, Faults: s.faults}, nil
+	return &s.answer, nil
 }
 
 func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
@@ -120,13 +139,13 @@ func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
 // search examines the keys of one account and region, starting after the given key id. If the page fills up, it returns
 // the last key that it examined. Otherwise it returns nil.
 func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
-	v := s.r.View
+	v := s.view
 	for page := v.Keys(at, after, lockedPageSize); len(page) > 0; page = v.Keys(at, page[len(page)-1].Raw,
 		lockedPageSize) {
 		for _, k := range page {
 			if lock := s.lockOf(k); lock != "" {
-				s.found = append(s.found, kms.LockedKey{ARN: k.ARN, Lock: lock, KeyState: k.StateAt(s.r.LogNow()),
-					DeletionDate: deletionDate(s.r, &k.Key)})
+				s.answer.Keys = append(s.answer.Keys, kms.LockedKey{ARN: k.ARN, Lock: lock,
+					KeyState: k.StateAt(s.r.LogNow()), DeletionDate: deletionDate(s.r, &k.Key)})
 			}
 			if s.effort++; s.isFull() {
 				return k
@@ -142,7 +161,7 @@ func (s *lockSearch) lockOf(k *catalog.Key) kms.Lock {
 	if k.DefaultPolicy || k.Managed != "" || k.Destroying || k.Policy.Document == nil {
 		return ""
 	}
-	d := s.compile(k.Policy.Document.Text)
+	d := s.compile(k)
 	if d == nil {
 		return kms.LockNow
 	}
@@ -174,12 +193,14 @@ func (s *lockSearch) lockOf(k *catalog.Key) kms.Lock {
 	return kms.LockConditional
 }
 
-func (s *lockSearch) compile(text string) *policy.Document {
-	d, ok := s.compiled[text]
+func (s *lockSearch) compile(k *catalog.Key) *policy.Document {
+	stored := k.Policy.Document
+	name := fmt.Sprint(k.Scope.Account, stored.Bindings(), stored.Text)
+	d, ok := s.compiled[name]
 	if !ok {
-		d, _ = policy.Parse(policy.KeyPolicy, text)
-		s.compiled[text] = d
-		s.effort += len(text) / bytesPerEffort
+		d = stored.Compile()
+		s.compiled[name] = d
+		s.effort += len(stored.Text) / bytesPerEffort
 	}
 	return d
 }
@@ -197,16 +218,26 @@ func (s *lockSearch) anybodyMay(op *kms.Operation, k *catalog.Key, d *policy.Doc
 		s.effort += decisionEffort + int(policy.MaxWork-work)/workPerEffort
 		return decision.Allow()
 	}
-	if s.candidates == nil {
-		for _, who := range s.r.View.PrincipalIdentities(k.Scope.Account, "", maxCandidates) {
+	// Most policies allow the root or an identity that they name, which saves building all the others.
+	if slices.ContainsFunc(s.principals(k.Scope.Account, 1), may) ||
+		slices.ContainsFunc(s.namedPrincipals(k.Scope.Account, d), may) {
+		return true
+	}
+	return slices.ContainsFunc(s.principals(k.Scope.Account, maxCandidates), may)
+}
+
+// principals returns the first identities of the account that is being searched. The root is the first.
+func (s *lockSearch) principals(account string, limit int) []*auth.Principal {
+	if s.loaded < limit {
+		s.loaded, s.candidates = limit, nil
+		for _, who := range s.view.PrincipalIdentities(account, "", limit) {
 			if p := s.unrestrictedPrincipal(who); p != nil {
 				s.candidates = append(s.candidates, p)
 			}
 		}
 		s.effort += decisionEffort * len(s.candidates)
 	}
-	return len(s.candidates) > 0 && may(s.candidates[0]) ||
-		slices.ContainsFunc(s.namedPrincipals(k.Scope.Account, d), may) || slices.ContainsFunc(s.candidates, may)
+	return s.candidates[:min(limit, len(s.candidates))]
 }
 
 // namedPrincipals returns the existing users, roles and role sessions of an account that policy d names.
@@ -223,7 +254,7 @@ func (s *lockSearch) namedPrincipals(account string, d *policy.Document) (all []
 		case path[0] == "assumed-role":
 			name = path[1]
 		}
-		who, err := s.r.View.Identity(account, kms.IdentityKey(kind, name))
+		who, err := s.view.Identity(account, kms.IdentityKey(kind, name))
 		if err != nil {
 			continue
 		}
@@ -240,12 +271,12 @@ func (s *lockSearch) namedPrincipals(account string, d *policy.Document) (all []
 // unrestrictedPrincipal returns a principal for the given identity, with identity policies that allow everything. Only
 // the key policy then limits what the principal may do. The result is nil for an identity that cannot make requests.
 func (s *lockSearch) unrestrictedPrincipal(who *catalog.Identity) *auth.Principal {
-	p := s.r.View.PrincipalOf(who)
+	p := s.view.PrincipalOf(who)
 	if p == nil {
 		return nil
 	}
 	free := &auth.Principal{Account: p.Account, ARN: p.ARN, UserID: p.UserID, Type: p.Type, Name: p.Name, Role: p.Role,
-		Tags: p.Tags, Session: p.Session, Identity: []auth.Policy{{Document: allowAllPolicy()}}}
+		Tags: p.Tags, Holder: p.Holder, Session: p.Session, Identity: []auth.Policy{{Document: allowAllPolicy()}}}
 	free.Complete(nil)
 	return free
 }

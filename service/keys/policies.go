@@ -67,35 +67,38 @@ func parseKeyPolicyName(r *gate.Request, member, name string) error {
 
 // newPolicy validates a new policy for a key. If the policy names a principal of the caller's account, that principal
 // must exist. Unless bypass is set, the policy must also let the caller or the account's root change it again.
-// newPolicy returns the document, or "" for the account's default policy. See
+// newPolicy returns the policy's record, whose document is "" for the account's default policy. old may be nil. See
 // https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
-func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, old *policy.Document, bypass bool) (
-	string, error) {
+func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, old *catalog.Document, bypass bool) (
+	kms.Policy, error) {
+	var none kms.Policy
 	if document == "" {
-		return "", nil
+		return none, nil
 	}
 	parsed, err := gate.ParsePolicy(policy.KeyPolicy, document)
 	if err != nil {
-		return "", err
+		return none, err
 	}
 	if err := checkPrincipals(r, parsed); err != nil {
-		return "", err
+		return none, err
 	}
-	if err := gate.RefuseFaults(parsed, old); err != nil {
-		return "", err
+	if err := gate.RefuseFaults(parsed, old.Policy()); err != nil {
+		return none, err
 	}
-	if err := gate.RefuseIdleDenials(r, parsed, old, ""); err != nil {
-		return "", err
+	if err := gate.RefuseIdleDenials(r, parsed, old.Policy(), ""); err != nil {
+		return none, err
 	}
 	if !bypass {
 		if err := checkLockout(r, k, parsed); err != nil {
-			return "", err
+			return none, err
 		}
 	}
 	if string(document) == defaultPolicy(r) {
-		return "", nil
+		return none, nil
 	}
-	return string(document), nil
+
+	bindings, err := gate.BindPrincipals(r, parsed, old)
+	return kms.Policy{Document: string(document), Bindings: bindings}, err
 }
 
 // checkLockout fails unless the caller or the account's root could call PutKeyPolicy if the key had policy d. It
@@ -145,14 +148,14 @@ func checkPrincipals(r *gate.Request, d *policy.Document) error {
 	return nil
 }
 
-// writePolicy adds to c the write that replaces a key's old policy with a new document. For both policies, "" means the
+// writePolicy adds to c the write that replaces a key's old policy. For both policies, the document "" means the
 // default policy. A key with the default policy has no policy record.
-func writePolicy(r *gate.Request, c *gate.Change, k *kms.Key, old, document string) error {
-	k.DefaultPolicy = document == ""
+func writePolicy(r *gate.Request, c *gate.Change, k *kms.Key, old string, next kms.Policy) error {
+	k.DefaultPolicy = next.Document == ""
 	ref := r.View.IDs().Policy(k.Scope, k.ID)
-	body := &kms.Policy{Schema: 1, Scope: k.Scope, KeyID: k.ID, Document: document}
+	body := &kms.Policy{Schema: 1, Scope: k.Scope, KeyID: k.ID, Document: next.Document, Bindings: next.Bindings}
 	switch {
-	case document != "":
+	case next.Document != "":
 		return c.Put(r, ref, body)
 	case old != "":
 		body.Document = old
@@ -166,7 +169,8 @@ func getKeyPolicy(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &kms.GetKeyPolicyAnswer{KeyID: k.ARN, PolicyName: policyName, Policy: k.Policy.Document.Text}, nil
+	shown := k.Policy.Document.Shown(r.View, r.Scope.Account)
+	return &kms.GetKeyPolicyAnswer{KeyID: k.ARN, PolicyName: policyName, Policy: shown}, nil
 }
 
 func putKeyPolicy(r *gate.Request, q *kms.PutKeyPolicyRequest) (*gate.Change, error) {
@@ -175,7 +179,7 @@ func putKeyPolicy(r *gate.Request, q *kms.PutKeyPolicyRequest) (*gate.Change, er
 		return nil, err
 	}
 	changed := k.Key
-	document, err := newPolicy(r, &changed, q.Policy, k.Policy.Document.Policy(), q.BypassPolicyLockoutSafetyCheck)
+	next, err := newPolicy(r, &changed, q.Policy, k.Policy.Document, q.BypassPolicyLockoutSafetyCheck)
 	if err != nil {
 		return nil, err
 	}
@@ -183,10 +187,10 @@ func putKeyPolicy(r *gate.Request, q *kms.PutKeyPolicyRequest) (*gate.Change, er
 	if !k.DefaultPolicy {
 		old = k.Policy.Document.Text
 	}
-	if err := writePolicy(r, c, &changed, old, document); err != nil {
+	if err := writePolicy(r, c, &changed, old, next); err != nil {
 		return nil, err
 	}
-	c.Answer = policyAnswer(r, &changed, document)
+	c.Answer = policyAnswer(r, &changed, next.Document)
 	return finishKeyChange(r, c, &changed)
 }
 

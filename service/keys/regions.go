@@ -130,11 +130,11 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	if err := allowTagNewKey(r, &replica, gate.Facts{}); err != nil {
 		return nil, err
 	}
-	document, err := newPolicy(r, &replica, q.Policy, nil, q.BypassPolicyLockoutSafetyCheck)
+	stored, err := newPolicy(r, &replica, q.Policy, nil, q.BypassPolicyLockoutSafetyCheck)
 	if err != nil {
 		return nil, err
 	}
-	if err := writePolicy(r, c, &replica, "", document); err != nil {
+	if err := writePolicy(r, c, &replica, "", stored); err != nil {
 		return nil, err
 	}
 	if err := writeNewKey(r, c, &replica); err != nil {
@@ -143,7 +143,7 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	if err := writeMultiRegion(r, c, k, together); err != nil {
 		return nil, err
 	}
-	c.Answer = replicaAnswer(r, &replica, document)
+	c.Answer = replicaAnswer(r, &replica, stored.Document)
 	return c, nil
 }
 

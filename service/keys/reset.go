@@ -31,10 +31,12 @@ func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change
 	}
 	c := &gate.Change{Event: "policy.changed"}
 	changed, answer := k.Key, resetAnswer(r, &k.Key)
+	var old string
 	if !k.DefaultPolicy {
-		answer.PreviousPolicy = k.Policy.Document.Text
+		old = k.Policy.Document.Text
+		answer.PreviousPolicy = k.Policy.Document.Shown(r.View, k.Scope.Account)
 	}
-	if err := writePolicy(r, c, &changed, answer.PreviousPolicy, ""); err != nil {
+	if err := writePolicy(r, c, &changed, old, kms.Policy{}); err != nil {
 		return nil, err
 	}
 	c.Answer = answer

@@ -109,7 +109,7 @@ func destroyGrants(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	for _, g := range r.View.Grants(k.Scope, k.Raw, "", destroyBatch) {
 		// The tombstone keeps only a few fields, because full grants can be so large that few would fit in a
 		// transaction.
-		left := &kms.Grant{Schema: 1, Scope: g.Scope, KeyID: g.KeyID, ID: g.ID, GranteePrincipal: g.GranteePrincipal, RetiringPrincipal: g.RetiringPrincipal}
+		left := grantTombstone(g)
 		if err := c.Delete(r, fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}, left); err != nil {
 			return err
 		}

@@ -34,7 +34,12 @@ func policyField[T any](f field, kind policy.Kind, get func(*T) map[string]strin
 			}
 		}
 	})
-	f.copy = copying(func(to, from *T, key string) { set(to, key, get(from)[key]) })
+	write := func(to, from *T, key, text string) {
+		old := get(to)[key]
+		set(to, key, text)
+		carryBindings(kind, to, from, old, text)
+	}
+	f.copy = copying(func(to, from *T, key string) { write(to, from, key, get(from)[key]) })
 	first := f.decide
 	f.decide = on(func(d *difference, ours, theirs *T) {
 		if first != nil {
@@ -46,21 +51,22 @@ func policyField[T any](f field, kind policy.Kind, get func(*T) map[string]strin
 			both, clean := combine(kind, get(base)[d.key], get(ours)[d.key], get(theirs)[d.key])
 			if clean { // The item then offers the other history's statements without undoing the cluster's.
 				c := *d.comparison
-				theirs = new(T)
-				set(theirs, d.key, both)
+				combined := new(T)
+				write(combined, theirs, d.key, both)
+				theirs = combined
 				c.theirs = theirs
 				d.comparison = &c
 				d.conflict = false
 				d.untouched = true
 			} else if common, _ := narrow(kind, get(ours)[d.key], get(theirs)[d.key]); common == "" && both != "" {
 				if text, ok := d.narrow(kind, get(ours)[d.key], both, d.key); ok {
-					set(ours, d.key, text)
+					write(ours, theirs, d.key, text)
 				}
 			}
 		}
 		ask(d)
 		if text, ok := d.narrow(kind, get(ours)[d.key], get(theirs)[d.key], d.key); ok {
-			set(ours, d.key, text)
+			write(ours, theirs, d.key, text)
 		}
 	})
 	return f

@@ -199,6 +199,8 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 			k.DefaultPolicy = true
 			usable = false
 			p.noteSkipped("policy of key", m.keyARN(k), "cannot be decrypted, so the key gets the default policy")
+		} else {
+			m.noteIfLocked(r, p, k)
 		}
 	}
 	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.

@@ -45,7 +45,7 @@ var identityRule = rule{
 			kms.TypeRole: "role"}
 		return ofAccount(nouns[i.Type], i.ARN(partition), i.Account)
 	}),
-	ignored: "Account ID Type Created Name Changed",
+	ignored: "Account ID Type Created Name Changed Predecessor StrictTags",
 	added:   ask,
 	deleted: on(deleteIdentity),
 	namesakes: func(ours, theirs any) bool {
@@ -59,6 +59,7 @@ var identityRule = rule{
 		policyField(field{of: "Trust", noun: "trust policy", part: "trust"}, policy.TrustPolicy,
 			func(i *kms.Identity) map[string]string { return map[string]string{"": i.Trust} },
 			func(i *kms.Identity, _, text string) { i.Trust = text }),
+		bindingsField,
 		{of: "ClaimTags", noun: "claim tag", decide: askAndWarn},
 		{of: "MaxSession", noun: "maximum session seconds", decide: on(decideMaxSession)},
 		{of: "Logins", noun: "Vault login configuration", decide: askAndWarn,

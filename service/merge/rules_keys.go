@@ -297,7 +297,7 @@ var keyPolicyRule = rule{
 				!d.has(d.r, d.backup.IDs().Key(ours.Scope, ours.KeyID))
 		})}, policy.KeyPolicy,
 		func(p *kms.Policy) map[string]string { return map[string]string{"": p.Document} },
-		func(p *kms.Policy, _, text string) { p.Document = text })},
+		func(p *kms.Policy, _, text string) { p.Document = text }), bindingsField},
 }
 
 // wentWithKey reports whether the backup lacks a key. Its grants and aliases then stay, so that enabling it is enough.
@@ -320,7 +320,7 @@ var grantRule = rule{
 	}),
 	fields: []field{{of: "KeyID", noun: "key"}, {of: "Name", noun: "name"}, {of: "GranteePrincipal", noun: "grantee"},
 		{of: "RetiringPrincipal", noun: "retiring principal"}, {of: "Operations", noun: "operations"},
-		{of: "Constraints", noun: "constraints"}},
+		{of: "Constraints", noun: "constraints"}, bindingsField},
 }
 
 var aliasRule = rule{

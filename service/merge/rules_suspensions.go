@@ -28,7 +28,7 @@ var suspensionRule = rule{
 	about: named(func(_ string, s *kms.Suspension) subject {
 		return ofAccount("identity", catalog.SuspendedName(s), s.Account)
 	}),
-	ignored: "Account Issuer Name",
+	ignored: "Account Issuer Name FirstID LastID",
 	added: on(func(d *difference, _, theirs *kms.Suspension) {
 		if d.repeatSuspension(theirs) {
 			d.ours = theirs
@@ -49,6 +49,8 @@ func decideSuspension(d *difference, ours, theirs *kms.Suspension) {
 			ours.Generation++
 		}
 		ours.Since = cmp.Or(ours.Since, theirs.Since)
+		ours.FirstID = cmp.Or(ours.FirstID, theirs.FirstID)
+		ours.LastID = cmp.Or(ours.LastID, theirs.LastID)
 	}
 	if ignore(d); theirs.Since == 0 {
 		d.noteResumed(ours)
@@ -59,6 +61,8 @@ func (d *difference) repeatSuspension(theirs *kms.Suspension) bool {
 	d.text = suspendedThere
 	if theirs.Since == 0 && theirs.Issuer == "" { // The record does not say which.
 		d.text = "was deleted or suspended there"
+	} else if theirs.Issuer != "" && theirs.Name == "" {
+		d.text = "lost that provider there"
 	}
 	if theirs.Since == 0 || theirs.Issuer == "" {
 		return d.repeat(d.text, "loses its sessions here", "log in again")

@@ -104,6 +104,9 @@ func (v *review) grants(who *actor, op *kms.Operation, t *target) (all []policy.
 			if v.spent++; !grantable || found.When.Level == policy.Yes || !slices.Contains(g.Operations, operation) {
 				continue
 			}
+			if !g.Admits(g.GranteePrincipal, who.Holder) {
+				continue
+			}
 			v.spent += stepWork
 			when := v.constraints(g, operation, t)
 			if session := g.GranteePrincipal[len(name):]; session != "" && g.GranteePrincipal != who.ARN {

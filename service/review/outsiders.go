@@ -31,7 +31,7 @@ var (
 // from the name alone, with the most that its account could allow.
 func (v *review) stranger(name string) *actor {
 	p := &auth.Principal{Type: kms.TypeUser, Account: cmp.Or(accountOf(name), name), ARN: name,
-		Identity: []auth.Policy{{Document: allowAll}}}
+		Holder: policy.AnyHolder, Identity: []auth.Policy{{Document: allowAll}}}
 	if p.Account == v.Scope.Account {
 		return nil
 	}

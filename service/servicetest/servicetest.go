@@ -39,6 +39,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -136,7 +137,7 @@ func (c *Cluster) KeyShare() kms.SensitiveString { return kms.SensitiveString(c.
 // TakeLevel moves the cluster to the next format level; see package level.
 func (c *Cluster) TakeLevel() {
 	c.t.Helper()
-	id := fsm.LevelID(c.State().Level() + 1)
+	id := fsm.LevelID(level.Next(c.State().Level()))
 	if o := c.Commit(&fsm.Txn{ID: NewTxnID(), Event: "level.taken", Based: c.Now(), Writes: []fsm.Write{{Kind: fsm.KindLevel, ID: id, Revision: 1, Body: []byte{0}}}}); o[0].Status != fsm.Applied {
 		c.t.Fatalf("%+v", o)
 	}

@@ -41,7 +41,7 @@ func Build(dir string) (p Programs, err error) {
 	if err := launch.Build(context.Background(), dir, "cmd/lockstep"); err != nil {
 		return p, err
 	}
-	for release := 1; release < chaos.ThisRelease; release++ {
+	for release := 1; release <= chaos.PreviousLevel; release++ {
 		program, err := testcluster.BuildRelease(root, testcluster.Commits[release])
 		if err != nil {
 			return p, err

@@ -2,6 +2,7 @@ package terraform
 
 import (
 	"encoding/json"
+	"errors"
 	"maps"
 	"strings"
 	"testing"
@@ -319,27 +320,40 @@ func TestKeyDefaultPolicy(t *testing.T) {
 	p.deleteKey(id, 7)
 }
 
-// TestDeletedPrincipal deletes a role that is named in a key policy and in a grant. Both still read as they were
-// written, so the plan is empty. The next change to the policy is refused, and the grant can be destroyed.
-func TestDeletedPrincipal(t *testing.T) {
+// TestReplacedPrincipal replaces a role that is named in a key policy and in a grant. The next plan has both, and the
+// one after that is empty.
+func TestReplacedPrincipal(t *testing.T) {
 	p := newProvider(t)
 	name := unique("leaver-")
 	role := p.role(name)
-	c := keyConfig{enabled: true, policy: p.rootPolicy(`{"Effect":"Allow","Principal":{"AWS":"` + role + `"},"Action":"kms:Decrypt","Resource":"*"}`)}
+	c := keyConfig{enabled: true, policy: p.rootPolicy(
+		`{"Effect":"Allow","Principal":{"AWS":"` + role + `"},"Action":"kms:Decrypt","Resource":"*"}`)}
 	id := p.createKey(c)
-	grant, err := p.kms.CreateGrant(p.ctx, &kms.CreateGrantInput{KeyId: &id, GranteePrincipal: &role, Operations: []types.GrantOperation{types.GrantOperationDecrypt}})
-	p.check("CreateGrant", err)
-	_, err = p.iam.DeleteRole(p.ctx, &iam.DeleteRoleInput{RoleName: &name})
+	createGrant := func() string {
+		grant, err := p.kms.CreateGrant(p.ctx, &kms.CreateGrantInput{KeyId: &id, GranteePrincipal: &role, Name: &name,
+			Operations: []types.GrantOperation{types.GrantOperationDecrypt}})
+		p.check("CreateGrant", err)
+		return aws.ToString(grant.GrantId)
+	}
+	grant := createGrant()
+	_, err := p.iam.DeleteRole(p.ctx, &iam.DeleteRoleInput{RoleName: &name})
 	p.check("DeleteRole", err)
+	p.role(name)
+
+	if read, err := p.findPolicy(id); err != nil || !strings.Contains(read, `"AROA`) || strings.Contains(read, role) {
+		t.Errorf("got the policy %s, %v, want the old role's unique ID in it", read, err)
+	}
+	if g, err := p.findGrant(id, grant); !errors.Is(err, errNotFound) {
+		t.Errorf("got the grant %+v, %v, want none", g, err)
+	}
+
+	p.updatePolicy(id, c.policy, false)
+	grant = createGrant()
 	p.planKey(id, c)
-	if err := p.putPolicy(id, c.policy, false); !is[*types.MalformedPolicyDocumentException](err) {
-		t.Errorf("the policy again: %v", err)
+	if g, err := p.findGrant(id, grant); err != nil || aws.ToString(g.GranteePrincipal) != role {
+		t.Errorf("got the grant %+v, %v, want one to %s", g, err, role)
 	}
-	p.updatePolicy(id, p.rootPolicy(), false)
-	if g, err := p.findGrant(id, aws.ToString(grant.GrantId)); err != nil || aws.ToString(g.GranteePrincipal) != role {
-		t.Errorf("the grant: %+v, %v", g, err)
-	}
-	p.deleteGrant(id, aws.ToString(grant.GrantId), false)
+	p.deleteGrant(id, grant, false)
 	p.deleteKey(id, 7)
 }
 

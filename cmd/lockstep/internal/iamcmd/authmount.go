@@ -30,10 +30,8 @@ func (a commands) authMountPut() *cobra.Command {
 		Long: `Configures logins at auth/PATH/login. The entire definition is replaced, so
 repeat any flags that you want to keep. Trust policies still control access.
 
-A client can log in at auth/approle by sending an access key ID as role_id and
-the secret access key as secret_id. By default, the returned token contains that
-access key. After you run 'lockstep auth-mount put approle', the login instead
-returns a session token that the client can revoke.`,
+A client can also log in with an access key ID as role_id and its secret as
+secret_id. It gets a session token for an hour.`,
 		Example: `  lockstep auth-mount put k8s-prod --account-id 111122223333
   lockstep auth-mount put k8s-test --role-prefix test-
   lockstep auth-mount put jwt --issuer https://gitlab.example --default-role ci`}

@@ -197,6 +197,10 @@ func (a commands) readFlagFile(cmd *cobra.Command, flag, file string) (*string, 
 func (a commands) oidcDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer",
+		Long: `Stops accepting the issuer's tokens, and ends every session and token that came
+from them, even if you create the provider again. To change a provider and keep
+its sessions, use 'lockstep oidc-provider update'. You cannot delete the provider
+that your own session came from.`,
 		Example: "  lockstep oidc-provider delete token.actions.example --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteOIDCProvider,
 		(*client.Client).DeleteOpenIDConnectProvider), r, cli.ArgsInto(&r.Provider),
@@ -410,9 +414,10 @@ func (a commands) anchorList() *cobra.Command {
 func (a commands) anchorDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting a certificate authority",
-		Long: `Stops accepting the anchor's certificates. Credentials already issued by
-AssumeRole stay valid until they expire. To revoke them sooner, run
-'lockstep role revoke-sessions' for each role in the anchor's mappings.`,
+		Long: `Stops accepting the anchor's certificates, and ends every session and token that
+came from them, even if you create the anchor again. To change an anchor and keep
+its sessions, use 'lockstep trust-anchor update'. You cannot delete the anchor
+that your own session came from.`,
 		Example: "  lockstep trust-anchor delete office --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor),
 		r, cli.ArgsInto(&r.Provider),

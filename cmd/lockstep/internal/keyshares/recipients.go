@@ -9,12 +9,13 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 const recipientsWait = 3 * time.Second
 
-// Recipients returns the lines that tell a share holder where relayed shares go. A copy of a node's disk has that
-// node's TLS key, so only its address gives it away. A failure becomes a line too, because it must not stop an unseal.
+// Recipients returns the lines that tell a share holder where relayed shares go. A failure becomes a line too,
+// because it must not stop an unseal.
 func Recipients(ctx context.Context, c *client.Client) []string {
 	ctx, cancel := context.WithTimeout(ctx, recipientsWait)
 	defer cancel()
@@ -29,7 +30,7 @@ func Recipients(ctx context.Context, c *client.Client) []string {
 	}
 	lines := []string{answer.Node + " relays the shares to these nodes if they are sealed:"}
 	for _, r := range answer.Recipients {
-		lines = append(lines, r.Name+" at "+cmp.Or(strings.Join(r.Addrs, " or "), "an unknown address"))
+		lines = append(lines, r.Name+" at "+strings.Join(r.Addrs, " or "))
 	}
 	return lines
 }
@@ -45,4 +46,21 @@ func (g *Collector) SayRecipients(ctx context.Context, c *client.Client) {
 			g.Say(line)
 		}
 	}
+}
+
+// NotRelayed says which sealed members got no shares, and what to do about them. It returns "" if there are none.
+func NotRelayed(answer *client.UnsealAnswer) string {
+	if answer == nil || len(answer.NotRelayed) == 0 {
+		return ""
+	}
+
+	var members, commands []string
+	for _, m := range answer.NotRelayed {
+		members = append(members, m.Name+" at "+m.PeerAddr)
+		commands = append(commands, "'lockstep operator unseal --addr "+text.ShellWord(cmp.Or(m.APIAddr, "URL"))+"'")
+	}
+	return "no share was relayed to " + strings.Join(members, ", ") + ": the relaying node has not seen it unsealed " +
+		"there. If you run that machine, each holder runs " + strings.Join(commands, " and ") + ". If not, it is a " +
+		"copy of the node's disk: give it no share, and run 'lockstep operator remove " +
+		text.ShellWord(answer.NotRelayed[0].Name) + "'"
 }

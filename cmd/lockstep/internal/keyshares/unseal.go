@@ -45,11 +45,12 @@ func (g *Collector) Unseal(ctx context.Context, addr string, shares []kms.Sensit
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // The ceremony's result is still to be printed.
 	defer stop()
 	var own *client.Health
+	var answer *client.UnsealAnswer
 	c, err := g.ConnectTo([]string{addr})
 	if err == nil {
 		g.SayRecipients(ctx, c) // The ceremony may have changed the members.
 		done := g.PrintIfSlow(SlowUnseal)
-		_, err = Submit(ctx, c, client.UnsealRequest{Cluster: true}, shares)
+		answer, err = Submit(ctx, c, client.UnsealRequest{Cluster: true}, shares)
 		done()
 	}
 	if err == nil {
@@ -58,6 +59,10 @@ func (g *Collector) Unseal(ctx context.Context, addr string, shares []kms.Sensit
 	if err != nil {
 		g.Say("The shares could not unseal the nodes: " + cli.OneLine(err) + ". Do not repeat this command. If " +
 			"nodes are sealed, run 'lockstep operator unseal --cluster' with the cluster's current shares.")
+		return false
+	}
+	if why := NotRelayed(answer); why != "" {
+		g.Say("Some nodes stay sealed, because " + why + ".")
 		return false
 	}
 	sealed, unsealed := g.surveyMembers(ctx, c, own.Epoch)

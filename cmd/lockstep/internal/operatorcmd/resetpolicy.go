@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -109,12 +110,20 @@ The command also lists the stored policies that give unintended access, and that
 				if all.Faults == nil {
 					fmt.Fprintln(w, "\nPolicies were not checked for faults, which needs nodes of release 10.")
 				}
-				for _, f := range all.Faults {
-					fmt.Fprintf(w, "\n%s has a faulty policy:\n  %s\n", cli.Cell(f.ARN),
-						strings.Join(cli.Wrap(cli.Cell(f.Fault), 78), "\n  "))
+				if all.SilentNodes > 0 {
+					fmt.Fprintf(w, "\nThe logins at %s were not checked.\n", text.Count(all.SilentNodes, "node"))
 				}
+				printFaults(w, "a faulty policy", all.Faults)
+				printFaults(w, "a weak login", all.Logins)
 			})
 		},
 	}
 	return cli.Calls(cmd, "ListLockedKeys")
+}
+
+func printFaults(w io.Writer, what string, all []kms.PolicyFault) {
+	for _, f := range all {
+		fmt.Fprintf(w, "\n%s has %s:\n  %s\n", cli.Cell(f.ARN), what,
+			strings.Join(cli.Wrap(cli.Cell(f.Fault), 78), "\n  "))
+	}
 }

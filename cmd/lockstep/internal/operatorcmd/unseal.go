@@ -2,6 +2,7 @@ package operatorcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -35,8 +36,8 @@ With --cluster, the node that receives the shares relays them to every sealed no
 node is already unsealed. After a few seconds, the command lists any nodes that are still sealed. If a node did not
 receive every share, the command fails when you submit the last required share.
 
-Before it asks for a share, --cluster prints the other nodes and their peer addresses. Stop if you do not recognize an
-address: a copy of a node's disk can receive shares in that node's place.`,
+Shares are relayed only to an address in the node's peers setting, or to one at which the node has seen that member
+unsealed. For a new or moved member, the command fails and prints the command that unseals it.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -88,8 +89,14 @@ address: a copy of a node's disk can receive shares in that node's place.`,
 				fmt.Fprintf(a.Progress(), "The share was relayed. Each sealed node needs %d different shares.\n",
 					result.Threshold)
 			}
-			if err := a.Print(result, result.print); err != nil || len(shares) < result.Threshold {
+			if err := a.Print(result, result.print); err != nil {
 				return err
+			}
+			if why := keyshares.NotRelayed(result.UnsealAnswer); why != "" {
+				return errors.New(why)
+			}
+			if len(shares) < result.Threshold {
+				return nil
 			}
 			return a.checkSharesArrived(cmd.Context(), sealed)
 		},
@@ -166,8 +173,8 @@ func (a commands) checkSharesArrived(ctx context.Context, sealed []kms.Member) e
 			return fmt.Errorf("%s is still sealed, and has no contact with a leader: run 'lockstep doctor'",
 				sealed[i].Name)
 		}
-		return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
-			sealed[i].Name, text.ShellWord(addrs[i]))
+		return fmt.Errorf("%s is still sealed: if you run that machine, give it the shares with 'lockstep operator "+
+			"unseal --addr %s'", sealed[i].Name, text.ShellWord(addrs[i]))
 	}
 	return nil
 }

@@ -41,8 +41,11 @@ func (p *plan) printSteps(app *cli.App, r *result) error {
 			}
 		}
 		fmt.Fprintf(&b, "\nThen update your profile, and unseal with a threshold of the shares:\n"+
-			"  lockstep profile set %s --addr \\\n    %s\n  lockstep operator unseal --cluster %s\n",
-			text.ShellWord(r.Operator.Path), text.ShellWord(strings.Join(addrs, ",")), flag)
+			"  lockstep profile set %s --addr \\\n    %s\n",
+			text.ShellWord(r.Operator.Path), text.ShellWord(strings.Join(addrs, ",")))
+		for _, n := range added { // The other nodes relay no shares to it before they have seen it unsealed.
+			fmt.Fprintf(&b, "  lockstep operator unseal %s \\\n    --addr %s\n", flag, text.ShellWord(n.apiURL()))
+		}
 	} else {
 		if len(p.all) > len(p.founders) {
 			b.WriteString("\nThese steps create a new cluster. For a running cluster, see \"Replacing a node\"\n" +

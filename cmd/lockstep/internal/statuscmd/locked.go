@@ -28,6 +28,8 @@ func LockedKeys(ctx context.Context, c *client.Client) (*kms.ListLockedKeysAnswe
 			return all, err
 		}
 		all.Keys = append(all.Keys, page.Keys...)
+		all.Logins = append(all.Logins, page.Logins...)
+		all.SilentNodes += page.SilentNodes
 		if page.Faults == nil || all.Faults == nil {
 			all.Faults = nil
 		} else {
@@ -37,17 +39,24 @@ func LockedKeys(ctx context.Context, c *client.Client) (*kms.ListLockedKeysAnswe
 	return all, nil
 }
 
-// judgeFaults warns about the stored policies that would be refused today.
-func judgeFaults(r *status.Report, all []kms.PolicyFault) {
-	if all == nil {
+// judgeFaults warns about the stored policies that would be refused today, and about weak logins.
+func judgeFaults(r *status.Report, all *kms.ListLockedKeysAnswer) {
+	if all.Faults == nil {
 		r.Skip("the faults of stored policies", "this check requires nodes that run release 10 or later")
 	}
+	if all.SilentNodes > 0 {
+		r.Skip("the logins at "+text.Count(all.SilentNodes, "node"), "no response, or a release before 10")
+	}
+	warnOfSome(all.Faults, r.WarnOfPolicy)
+	warnOfSome(all.Logins, r.WarnOfLogin)
+}
+
+func warnOfSome(all []kms.PolicyFault, warn func(kms.PolicyFault)) {
 	for _, f := range all[:min(len(all), maxLockedKeysNamed)] {
-		r.WarnOfPolicy(f)
+		warn(f)
 	}
 	if more := len(all) - maxLockedKeysNamed; more > 0 {
-		r.WarnOfPolicy(kms.PolicyFault{ARN: text.Count(more, "more fault"),
-			Fault: "'lockstep operator locked-keys' lists them."})
+		warn(kms.PolicyFault{ARN: text.Count(more, "more fault"), Fault: "'lockstep operator locked-keys' lists them."})
 	}
 }
 
@@ -60,7 +69,7 @@ func judgeLockedKeys(ctx context.Context, d *doctor) error {
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("the check timed out; run 'lockstep operator locked-keys'")
 	}
-	judgeFaults(r, all.Faults)
+	judgeFaults(r, all)
 	d.Incomplete = d.Incomplete || all.Faults == nil
 
 	tell := func(lock kms.Lock, which string) {
