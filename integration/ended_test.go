@@ -107,14 +107,15 @@ func TestMisplacedSecretsAreNeitherRecordedNorPrinted(t *testing.T) {
 	var seen strings.Builder
 	for _, secret := range secrets {
 		for _, line := range []string{"audit search --principal", "access suspend", "key describe", "secret get",
-			"user get", "audit search --resource"} {
+			"user get", "audit search --resource", "who-can app"} {
 			said, _ := command(t.Context(), t, c, append(strings.Fields(line), secret)...)
 			seen.WriteString(line + ": " + said)
 		}
 		_, err := c.Client().DescribeKey(background(t), &kms.DescribeKeyRequest{KeyID: "alias/" + secret})
 		seen.WriteString(err.Error())
 	}
-	for _, addr := range []string{"http://ann:hunter2hunter2@127.0.0.1:1", "ann:hunter2hunter2@127.0.0.1:1"} {
+	for _, addr := range []string{"http://ann:hunter2hunter2@127.0.0.1:1", "ann:hunter2hunter2@127.0.0.1:1",
+		"http://ann:hunter2hunter2,x@127.0.0.1:1"} {
 		cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), "status")
 		cmd.Env = append(environment(c), "LOCKSTEP_ADDR="+addr)
 		said, _ := cmd.CombinedOutput()

@@ -169,7 +169,7 @@ func (c Change) asked() (all []right, err error) {
 		found := t.where(func(r right) bool { return names.Alike(r.word, strings.TrimSpace(word)) })
 		if len(found) == 0 {
 			return nil, kms.Errorf(kms.CodeValidation,
-				"Permission %.40q does not apply to this resource: choose from %s.", word,
+				"Permission %.60q does not apply to this resource: choose from %s.", word,
 				strings.Join(wordsOf(t.rights), ", "))
 		}
 		if !has(all, found[0]) {

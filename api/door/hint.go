@@ -36,7 +36,7 @@ func notFoundError(r *mux.Router, q *http.Request) error {
 	} else if there = joinNameSegments(r, q, segments); there != "" {
 		hint = " A slash in a name must be encoded as %2F: " + there
 		if strings.Count(there, "/") == nameSegment { // Any ending fits into a name, also a mistyped operation.
-			hint = fmt.Sprintf(" If %.40q is meant as an operation, it is unknown.%s", segments[len(segments)-1], hint)
+			hint = fmt.Sprintf(" If %.60q is meant as an operation, it is unknown.%s", segments[len(segments)-1], hint)
 		}
 	}
 	return kms.Errorf(kms.CodeNotFound, "There is %s.%s", phrase.NoRoute, kms.Printable(hint))

@@ -120,6 +120,9 @@ func (l *linter) checkPrincipal(m *jsonField, conditional bool) {
 		switch open := l.doc.openTrust(&l.doc.statements[l.statementIndex], v.text); {
 		case open != "":
 			l.warn(v.offset, open)
+		case !l.deny && uniqueID.MatchString(v.text):
+			l.warn(v.offset, quote(v.text)+" stands for a deleted user or role, and allows nobody. Remove it, or "+
+				"replace it with the ARN of the identity that should have access.")
 		case l.deny || conditional:
 		case issuerOf(v.text) != "" && l.trustsWholeIssuer(v.text):
 			l.warn(v.offset, "Every identity of this issuer can assume the role. Add a condition on "+

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -105,5 +106,16 @@ func TestLint(t *testing.T) {
 	}
 	if Lint(nil, known) != nil || Lint(&Document{}, known) != nil {
 		t.Error("no document has warnings")
+	}
+}
+
+func TestLintNamesADeletedPrincipal(t *testing.T) {
+	d, err := Parse(TrustPolicy, `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:AssumeRole",
+		"Principal":{"AWS":"AIDACKCEVSQ6C2EXAMPLE"}}}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := Lint(d, &Vocabulary{}); !strings.Contains(fmt.Sprint(got), "stands for a deleted user") {
+		t.Errorf("got %v, want a warning of the unique ID", got)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/redact"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
@@ -189,6 +190,9 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	arn := i.ARN(r.Partition)
 	if err := allowCreate(r, arn, i.Tags); err != nil {
 		return nil, err
+	}
+	if redact.Tokens(i.Name) != i.Name { // Every listing would show it.
+		return nil, kms.Errorf(kms.CodeValidation, "The name has the form of a token or key share. Choose another.")
 	}
 	r.NoteResource(arn, s.resource)
 	ids := r.View.IDs()

@@ -362,3 +362,9 @@ func TestDenyByTheUniqueIDOfAnotherAccount(t *testing.T) {
 	e.PutKeyPolicy(t, e.byPolicy, st.DelegatingPolicy(st.AllowTo(id, "kms:Encrypt")))
 	e.wantAccess("allowed by ID", "")
 }
+
+func TestATokenIsNoName(t *testing.T) {
+	w, do := st.NewestWorld(t, st.Options{})
+	_, err := do(kms.OpCreateUser, &kms.CreateUserRequest{Name: w.Alice.AccessKeyID + "." + w.Alice.Secret})
+	st.Want(t, "creating", err, kms.CodeValidation)
+}

@@ -48,8 +48,11 @@ func (d Doors) providerHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpDeleteTrustAnchor] = gate.Write(nil, deleteProvider(kms.ProviderTrustAnchor), replayProviderEmpty)
 }
 
-// providerName returns the name of a provider, given either its ARN or its name.
+// providerName returns the name of a provider, given its ARN, its name or its issuer's URL.
 func providerName(r *gate.Request, kind, given string) string {
+	if kind == kms.ProviderOIDC && strings.HasPrefix(given, "https://") {
+		return issuerName(given)
+	}
 	one := kms.Provider{Account: r.Scope.Account, Type: kind}
 	return strings.TrimPrefix(given, one.ARN(r.Partition))
 }

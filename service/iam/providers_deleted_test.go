@@ -37,7 +37,7 @@ func TestDeletingAProviderEndsItsSessions(t *testing.T) {
 		_, err := st.DoWithProof(l.Node, st.Bearer(chained.SessionToken), kms.OpDeleteOIDCProvider, provider)
 		st.Want(t, "deleting the caller's own provider", err, kms.CodeDeleteConflict)
 
-		l.Must(t, l.Alice, kms.OpDeleteOIDCProvider, provider)
+		l.Must(t, l.Alice, kms.OpDeleteOIDCProvider, &kms.ProviderRequest{Provider: issuer.URL()})
 		l.want(kms.CodeUnauthenticated, old, chained)
 		l.Advance(time.Second)
 		l.TrustIssuer(t, issuer)

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
 	"github.com/lockstep-kms/lockstep/internal/dial"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // defaultAddr is where the first node of 'lockstep dev' listens.
@@ -174,9 +175,11 @@ func (a *App) Addrs() []string {
 	return splitAddrs(a.FlagOrEnv(a.addr, "LOCKSTEP_ADDR", defaultAddr))
 }
 
+var userInURL = text.Pattern(`://[^/]*@`)
+
 // splitAddrs drops user names and passwords, which no client sends, so that no command prints or stores them.
 func splitAddrs(list string) []string {
-	all := profile.SplitAddrs(list)
+	all := profile.SplitAddrs(userInURL().ReplaceAllString(list, "://")) // A password may have a comma.
 	for i, addr := range all {
 		all[i] = dial.WithoutUser(addr)
 	}

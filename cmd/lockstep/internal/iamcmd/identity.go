@@ -133,6 +133,10 @@ func (a commands) deleteCommand(k *identityKind, condition string) *cobra.Comman
 		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.delete, r, cli.ArgsInto(&r.Name), func(w io.Writer, _ *kms.Empty) {
 		fmt.Fprintln(w, r.Name+" is deleted.")
+		if k.noun != "group" {
+			a.Hint("A new " + k.noun + " with this name needs its key policies, trust policies and grants written " +
+				"again. 'lockstep doctor' names any key that nobody can manage now.")
+		}
 	})
 }
 

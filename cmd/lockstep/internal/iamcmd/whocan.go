@@ -85,7 +85,7 @@ func adviseOnArguments(err error, q kms.WhoCanAccessRequest) error {
 	case !known && swapped:
 		advised.Message = "The action comes last: 'lockstep who-can " + text.ShellWord(q.Action) + " " + name + "'."
 	case !known:
-		advised.Message = fmt.Sprintf("There is no action %.40q. Use an action such as %s. For secrets, you can also "+
+		advised.Message = fmt.Sprintf("There is no action %.60q. Use an action such as %s. For secrets, you can also "+
 			"use read, write or list.", q.Action, cli.SimilarAction(q.Action))
 	case strings.Contains(name, "/") && !strings.HasPrefix(name, "arn:"):
 		advised.Message += " For a secret or folder, use an action such as read, write or list."

@@ -85,7 +85,7 @@ unsealed. For a new or moved member, the command fails and prints the command th
 			for _, m := range sealed {
 				result.StillSealed = append(result.StillSealed, m.Name)
 			}
-			if len(result.StillSealed) > 0 && len(shares) < result.Threshold {
+			if len(result.StillSealed) > len(result.NotRelayed) && len(shares) < result.Threshold {
 				fmt.Fprintf(a.Progress(), "The share was relayed. Each sealed node needs %d different shares.\n",
 					result.Threshold)
 			}

@@ -85,3 +85,17 @@ func deny(capability string, paths pattern, except []pattern) []Statement {
 	}
 	return []Statement{{Effect: "Deny", Action: deniedActions, Resource: []string{"*"}, Condition: condition}}
 }
+
+// mayDeny is false for a rule that lies within a mount, but matches none of its routes.
+func (d *drafter) mayDeny(r rule) bool {
+	isWithin := false
+	for _, a := range d.areas {
+		isWithin = isWithin || a.whole.includes(r.pattern)
+		for _, c := range allCapabilities {
+			if a.guarded.overlap(c, r.pattern) || (c == "list" && a.guarded.overlap(c, parsePattern(r.path+"/"))) {
+				return true
+			}
+		}
+	}
+	return !isWithin
+}

@@ -32,8 +32,8 @@ func IsPolicy(text string) bool {
 // Translation is the equivalent of a policy file.
 type Translation struct {
 	Document string
-	Mounts   []Mount  // those in which it grants something
-	Denials  []string // the paths that the file denies
+	Mounts   []Mount  // those in which it grants something, or denies something although they are not enabled
+	Denials  []string // the paths that the file denies, unless no request has them
 	Remarks  []string // where it differs from the file
 
 	// KeyWildcards has the paths that allow keys of the mount transit/ without naming them. Every alias is such a key.
@@ -63,15 +63,15 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 			return nil, fmt.Errorf("has a template in the path %q: replace it with a name, or write an IAM policy "+
 				"that uses a claim tag (see 'lockstep role create --help')", r.path)
 		}
-		if slices.Contains(r.capabilities, "deny") {
-			result.Denials = append(result.Denials, r.path)
-		}
 		d.addImplicitMount(r)
 	}
 
 	t, found := drafter{Draft: d, areas: d.areas(), hasDenials: true}, newDifferences()
 	for _, r := range rules {
 		t.checkFileRule(r, found)
+		if r.isDenial() && t.mayDeny(r) {
+			result.Denials = append(result.Denials, r.path)
+		}
 	}
 
 	documents, fit := t.fileDocuments(rules)
@@ -87,14 +87,16 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	if slices.ContainsFunc(rules, grantsSecretIDs) { // A refusal shows only the first remarks.
 		result.Remarks = slices.Insert(result.Remarks, 0, secretIDRemark)
 	}
-	if !usable || documents == nil {
+	if !usable || (result.Denials == nil && len(t.statements(rules)) == 0) {
 		return nil, errors.New(strings.Join(append([]string{"grants nothing on keys or secrets. Skip it if it " +
 			"only lets a token manage itself, which needs no policy."},
 			result.Remarks[:min(3, len(result.Remarks))]...), " "))
 	}
 
 	for _, a := range t.areas[:len(d.Mounts)] {
-		if len((&drafter{Draft: d, areas: []area{a}}).statements(rules)) > 0 {
+		isDenied := func(path string) bool { return a.IsImplicit && a.whole.includes(parsePattern(path)) }
+		grants := (&drafter{Draft: d, areas: []area{a}}).statements(rules)
+		if len(grants) > 0 || slices.ContainsFunc(result.Denials, isDenied) {
 			result.Mounts = append(result.Mounts, a.Mount)
 		}
 		if a.Path == kms.TransitMount {

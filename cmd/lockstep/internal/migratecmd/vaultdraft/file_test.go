@@ -218,6 +218,7 @@ func TestFileIsRefused(t *testing.T) {
 		broad + fileOf("old/{{identity.entity.name}} deny"):   "has a template",
 		fileOf(repeated(91, "secret/data/%s%d read")):         "more than one managed policy",
 		fileOf("auth/token/renew-self update"):                "grants nothing",
+		fileOf("secret/prod/* deny"):                          "has NO EFFECT",
 		fileOf("team/data/kv/* read"):                         "does not cover the nested mount",
 		fileOf("pki/* read,update; database/creds/shop read"): "pki/* is left out",
 		strings.Repeat(`path "a" {`, maxPolicyBrackets+1):     "too large",
