@@ -31,8 +31,11 @@ type encoder struct {
 
 // appendText appends s as a JSON string of at most limit encoded bytes between the quotes, including any cutMark.
 func (e *encoder) appendText(b []byte, s string, limit int) []byte {
+	return e.appendUnredacted(b, redact.Tokens(s), limit)
+}
+
+func (e *encoder) appendUnredacted(b []byte, s string, limit int) []byte {
 	start := len(b)
-	s = redact.Tokens(s)
 	b, whole := appendOpenText(b, s, limit)
 	if !whole {
 		e.cut = true
@@ -56,6 +59,8 @@ func (e *encoder) appendValue(b []byte, p *Pair, room int) []byte {
 		return e.appendObject(b, p.Object, room)
 	case p.unquoted:
 		return append(b, p.Value...)
+	case p.evidence:
+		return e.appendUnredacted(b, p.Value, min(maxDocument, room-len(`""`)))
 	case p.document:
 		return e.appendText(b, p.Value, min(maxDocument, room-len(`""`)))
 	case e.typed:

@@ -131,6 +131,7 @@ type Pair struct {
 	unquoted   bool // Value is JSON already.
 	list       bool // Members is rendered as an array, without keys.
 	document   bool // Value, or the array, is limited by maxDocument instead of the usual limit.
+	evidence   bool // Value is not redacted.
 }
 
 // Int returns a Pair with a number.
@@ -179,6 +180,12 @@ func FirstEntries(key string, entries []Pair) (p Pair, n int) {
 // Document returns a Pair with a string that is truncated only at 24 KiB, because a policy is useful only if it is
 // complete.
 func Document(key, text string) Pair { return Pair{Key: key, Value: text, document: true} }
+
+// Evidence is like Document, for a verified signature or the text that it covers. It is not redacted, because part of a
+// signature can look like a token.
+func Evidence(key, text string) Pair {
+	return Pair{Key: key, Value: text, document: true, evidence: true}
+}
 
 // AppendJSON appends the record as one JSON object, without its chain link or a newline. Invalid UTF-8 is replaced by
 // U+FFFD.

@@ -203,8 +203,8 @@ func sign(r *gate.Request, q *ceremony.SignApprovalsRequest) (*gate.Change, erro
 			"These keys are too large to reject together. Reject fewer at a time.")
 	}
 	r.Note("approver", name)
-	r.NotePair(audit.Document("statement", string(statement)))
-	r.NotePair(audit.Document("signature", signature))
+	r.NotePair(audit.Evidence("statement", string(statement)))
+	r.NotePair(audit.Evidence("signature", signature))
 	c.Answer = answer(r, p, found)
 	return c, nil
 }

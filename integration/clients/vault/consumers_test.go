@@ -101,9 +101,7 @@ func TestExternalSecrets(t *testing.T) {
 	finish(v)
 
 	key := s.Run(`lockstep user create $USER; lockstep user policy put $USER rights policy.json
-		lockstep access-key create $USER -o json; `+s.Block("auth-mount put approle", "approle", "approle --wait all"),
-		"USER="+s.role)
-	defer s.Run("lockstep auth-mount delete approle --wait all")
+		lockstep access-key create $USER -o json --wait all`, "USER="+s.role)
 	field := func(name string) string {
 		return regexp.MustCompile(`"` + name + `": "([^"]*)"`).FindStringSubmatch(key)[1]
 	}
