@@ -10,8 +10,8 @@ import (
 )
 
 // These limits bound the audit records for refused requests of unauthenticated callers. Even a flood from many
-// addresses writes at most defaultRefusalsTotal individual records and maxRefusalSources + 1 summary records per
-// second.
+// addresses writes at most twice defaultRefusalsTotal individual records and maxRefusalSources + 1 summary records
+// per second.
 const (
 	refusalWindow            = time.Second
 	defaultRefusalsPerSource = 10  // default of Options.FoldAfter
@@ -28,6 +28,9 @@ const (
 // counted, and written as one summary record per source when the window ends. A window starts with the first refusal
 // after the previous window has ended. An IPv6 source is its /64 network.
 //
+// Beyond those limits, each existing identity that refusals name gets one record per window, up to another hundred.
+// Otherwise one client's flood would hide the failures of every other client behind the same load balancer.
+//
 // A counted refusal gets its response before its summary is written. A crash therefore loses the counts of the current
 // window and any summaries that are not written yet. While records cannot be written, refusals are not counted; the
 // caller gets kms.CodeAuditBlocked instead.
@@ -40,6 +43,7 @@ type refusalCounter struct {
 	mu                sync.Mutex
 	sources           map[string]*tally // guarded by mu: tallies of this window; nil if no window is open
 	individualRecords int               // guarded by mu: individual records in this window
+	claims            map[string]bool   // guarded by mu: the identities that have a record in this window
 	numSummarized     uint64            // guarded by mu: refusals counted since the start
 	closed            bool              // guarded by mu
 }
@@ -71,7 +75,7 @@ func (f *refusalCounter) tryCount(r *Record) (bool, error) {
 		return false, nil
 	}
 	if f.sources == nil {
-		f.sources, f.individualRecords = map[string]*tally{}, 0
+		f.sources, f.claims, f.individualRecords = map[string]*tally{}, map[string]bool{}, 0
 		f.timer.Reset(refusalWindow)
 	}
 	source := NetworkOf(r.SourceIP)
@@ -86,9 +90,16 @@ func (f *refusalCounter) tryCount(r *Record) (bool, error) {
 			f.sources[source] = t
 		}
 	}
+	isNewClaim := r.Claim.ARN != "" && !f.claims[r.Claim.ARN] && len(f.claims) < f.log.options.FoldOwn
+	if isNewClaim {
+		f.claims[r.Claim.ARN] = true
+	}
 	if t.individualRecords < f.log.options.FoldAfter && f.individualRecords < f.log.options.FoldOwn {
 		t.individualRecords++
 		f.individualRecords++
+		return false, nil
+	}
+	if isNewClaim {
 		return false, nil
 	}
 	if f.log.blocked.Load() != nil {

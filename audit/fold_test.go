@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -64,6 +65,26 @@ func TestRefusalsAreCounted(t *testing.T) {
 		must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		if all := entries(t, m.bytes()); all[len(all)-1].name != "Encrypt" {
 			t.Errorf("the first of another second: %v", all[len(all)-1])
+		}
+	})
+}
+
+func TestAFloodHidesNoOtherIdentity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &memorySink{}
+		l := newLog(t, 1, m)
+		for i := range 1000 {
+			r := refusalRecord("192.0.2.1", "Encrypt")
+			if i >= 50 {
+				r.Claim.ARN = fmt.Sprint("user/", i/2)
+			}
+			must(t, l.Append(r))
+		}
+		if got, want := len(entries(t, m.bytes())), 1+defaultRefusalsPerSource+defaultRefusalsTotal; got != want {
+			t.Errorf("got %d records, want %d", got, want)
+		}
+		if got := strings.Count(string(m.bytes()), `"user/25"`); got != 1 {
+			t.Errorf("the first identity after the flood has %d records, want 1", got)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"crypto/tls"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
@@ -57,12 +59,21 @@ type Record struct {
 	CutOff       bool   // additionalEventData.cutOff: the node was out of contact, and served on its lease
 	Materials    []Pair // further members of additionalEventData, which name key material
 	Claim        Claim  // additionalEventData.claimedIdentity
+	ErrorReason  string // additionalEventData.errorReason: see kms.Error
+
+	Denial *kms.Denial // additionalEventData.deniedAction and deniedResource
 
 	NoSync bool // not rendered: the event's response does not wait for the disk; see Log.Intend and Log.Conclude
 	// Sealing is not rendered. Closing it ends the wait for the disk, which would delay the wiping of keys.
 	Sealing <-chan struct{}
 
 	Size int // bytes of the line, without its chain link; set by Log.Append, and 0 if the record was only counted
+}
+
+// SetError records why the call failed.
+func (r *Record) SetError(e *kms.Error) {
+	r.ErrorCode, r.ErrorMessage, r.ErrorReason = string(e.Code), e.Message, e.Reason
+	r.Denial, _ = errors.AsType[*kms.Denial](e)
 }
 
 // Claim is an existing identity that a refused request named, without proof. The zero value means none.
@@ -295,6 +306,10 @@ func (r *Record) appendAdditional(b []byte, e *encoder) []byte {
 			b = append(b, `,"suspended":true`...)
 		}
 		b = append(b, '}')
+	}
+	b = e.appendField(b, "errorReason", r.ErrorReason)
+	if d := r.Denial; d != nil {
+		b = e.appendField(e.appendField(b, "deniedAction", d.Action), "deniedResource", d.Resource)
 	}
 	if r.CutOff {
 		b = append(b, `,"cutOff":true`...)

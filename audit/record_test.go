@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 func sample() *Record {
@@ -70,6 +71,7 @@ func fullRecord() *Record {
 	r.TLS = TLS{tls.VersionTLS13, tls.TLS_AES_128_GCM_SHA256, "host"}
 	r.CutOff = true
 	r.Claim = Claim{"arn", "reason", true}
+	r.ErrorReason, r.Denial = "why", &kms.Denial{Action: "action", Resource: "resource"}
 	r.Materials = []Pair{{Key: "keyMaterialId", Value: "id"}}
 	r.Identity.Origin = Origin{"account", "id", "name", "issuer"}
 	r.Identity.UserName, r.Identity.Provider = "user", "issuer"
@@ -324,8 +326,9 @@ func TestNoRecordIsTooLong(t *testing.T) {
 				Identity: Identity{long, long, long, long, long, long, long,
 					Session{time.Unix(0, 0), Issuer{long, long, long, long, long}, long + "/" + long, long},
 					Origin{long, long, long, long}},
-				Materials: []Pair{list, {Key: "destination", Value: long}},
-				Claim:     Claim{long, long, true},
+				Materials:   []Pair{list, {Key: "destination", Value: long}},
+				Claim:       Claim{long, long, true},
+				ErrorReason: long, Denial: &kms.Denial{Action: long, Resource: long},
 				Resources: []Resource{{long, long, long}, {long, long, long}, {long, long, long}}, ErrorCode: long, ErrorMessage: long, Recipient: long,
 				TLS: TLS{tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, long}, Node: long, Door: long, TraceID: long, Epoch: 1<<64 - 1, Index: 1<<64 - 1},
 		} {

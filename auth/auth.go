@@ -186,6 +186,10 @@ type Failure struct {
 	Reason string
 	// Session is set if the request's session token is not valid. Unlike a secret, no token can be guessed.
 	Session bool
+	// Signature is set if a well-formed SigV4 signature does not match the request.
+	Signature bool
+	// Disabled is set if the secret was correct, but the access key may not be used.
+	Disabled bool
 	// Client is the KMIP client whose own certificate was refused, or nil.
 	Client *Principal
 	// Claim has the role that a refused client certificate would map to. See ClaimOf.

@@ -120,6 +120,11 @@ func expiredSession(s *Session, reason string) error {
 		Message: "The security token included in the request is expired"})
 }
 
+func errDisabledKey(id string) error {
+	return errUnauthenticated(&Failure{Kind: FailureUnknown, Message: invalidTokenMessage, Identity: id,
+		Reason: reasonDisabledKey, Disabled: true})
+}
+
 func errMissingCredentials(reason string) error {
 	return unauthenticated(FailureMissing, "", "Missing Authentication Token", reason)
 }
@@ -172,7 +177,7 @@ func verifySecret(dir Directory, id string, given []byte) (*Principal, error) {
 	case !known:
 		return nil, unauthenticated(FailureUnknown, id, invalidTokenMessage, reasonUnknownKey)
 	case equal && !usable:
-		return nil, unauthenticated(FailureUnknown, id, invalidTokenMessage, reasonDisabledKey)
+		return nil, errDisabledKey(id)
 	case !equal:
 		return nil, unauthenticated(FailureMismatch, id, "The secret access key is wrong.", "The secret access key is wrong.")
 	}
@@ -249,7 +254,7 @@ func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 	case !known:
 		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidTokenMessage, reasonUnknownKey)
 	case err == nil && credential.Disabled:
-		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidTokenMessage, reasonDisabledKey)
+		return nil, errDisabledKey(s.AccessKeyID)
 	case err != nil:
 		return nil, signatureError(err, s.AccessKeyID)
 	}
@@ -272,12 +277,12 @@ func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Sign
 	return sessionPrincipal(dir, of)
 }
 
-var wrongRegion = text.Pattern(`valid region, not '([a-z]{2,4}(-[a-z]{2,12}){1,2}-\d)'`)
+var regionName = text.Pattern(`^[a-z]{2,4}(-[a-z]{2,12}){1,2}-\d$`)
 
-// scopeReason does not repeat the message, which may quote a secret that was sent in the wrong field.
-func scopeReason(message string) string {
-	if m := wrongRegion().FindStringSubmatch(message); m != nil {
-		return "The request is signed for the region " + m[1] + ", which this node does not serve."
+// scopeReason repeats only what looks like a region, because a secret may have been sent in the wrong field.
+func scopeReason(err error) string {
+	if e, ok := errors.AsType[sigv4.RegionError](err); ok && regionName().MatchString(e.Region) {
+		return "The request is signed for the region " + e.Region + ", which this node does not serve."
 	}
 	return "The signature has the wrong region, service or date, or omits a required header."
 }
@@ -296,9 +301,10 @@ func signatureError(err error, identity string) error {
 		case sigv4.TooOld, sigv4.TooNew:
 			kind, reason = FailureSkew, message
 		case sigv4.Scope, sigv4.Unsigned:
-			kind, reason = FailureMismatch, scopeReason(message)
+			kind, reason = FailureMismatch, scopeReason(err)
 		case sigv4.Mismatch:
-			kind, reason = FailureMismatch, "The signature does not match the request and the secret access key."
+			return errUnauthenticated(&Failure{Kind: FailureMismatch, Message: message, Identity: identity,
+				Reason: "The signature does not match the request and the secret access key.", Signature: true})
 		}
 	}
 	return unauthenticated(kind, identity, message, reason)

@@ -93,7 +93,7 @@ func (p *Principal) StableID() string {
 
 // DisabledKey returns the ID of the access key that err refuses although its secret was correct, or else "".
 func DisabledKey(err error) string {
-	if f, ok := errors.AsType[*Failure](err); ok && f.Reason == reasonDisabledKey {
+	if f, ok := errors.AsType[*Failure](err); ok && f.Disabled {
 		return f.Identity
 	}
 	return ""

@@ -129,7 +129,7 @@ func TestDoctorExplainsCallsThatDoNotArrive(t *testing.T) {
 			}
 			// A firewall before the port of the Vault API leaves no trace.
 			c.says("doctor --caller orders", "The last call arrived at", "from 127.0.0.3 (vault API", "!handshake",
-				"Nothing that concerns this caller changed")
+				"has no change to this caller", "reach the port")
 
 			oldCA := &tls.Config{RootCAs: x509.NewCertPool()}
 			c.logIn("127.0.0.4", secretID, oldCA)

@@ -64,7 +64,9 @@ func TestDoctor(t *testing.T) {
 				cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), strings.Fields(advice[1])...)
 				cmd.Env = environment(c)
 				cmd.Stdin = strings.NewReader(strings.Join(c.Shares, "\n"))
-				if out, err := cmd.CombinedOutput(); err != nil {
+				// A search cannot include a sealed node.
+				out, err := cmd.CombinedOutput()
+				if err != nil && !strings.Contains(string(out), "the result is incomplete") {
 					t.Fatalf("%s: %v: %s", advice[0], err, out)
 				}
 				return

@@ -361,7 +361,7 @@ func TestEveryFileOfADataDirectoryIsListed(t *testing.T) {
 
 	// Other tests make these: TestHSMByThePage, TestSharesGoOnlyToKnownAddresses, and those of a rejoin.
 	unseen := []string{"auto-unseal.stopped", "addresses.json", "set-aside.json", "left-behind-*/"}
-	unchecked := []string{"lock", "audit.state", "before-restore/*"} // fsck ignores them, because no start needs them.
+	unchecked := []string{"lock", "audit.state", "before-restore/*", "runs.json"} // No start needs them.
 	var listed []string
 	for _, row := range regexp.MustCompile(`(?m)^//\t(\S+)`).FindAllStringSubmatch(table, -1) {
 		files, _ := filepath.Glob(filepath.Join(n.DataDir(), row[1]))
@@ -411,9 +411,9 @@ func TestPaperShares(t *testing.T) {
 	says(t, c, false, "operator unseal", "Entry 2 failed", "character 37 is wrong", "Entry 5 is share 5, and is valid")
 
 	c.Shares[2] = c.Shares[2][:20] + strings.Repeat("?", 12) + c.Shares[2][32:]
-	says(t, c, false, "operator unseal", "Entry 2 failed", "begins like a key share")
+	says(t, c, false, "operator unseal", "Entry 2 failed", "Entry 3 failed")
 	c.Shares = slices.Delete(c.Shares, 1, 2)
-	says(t, c, true, "operator unseal", "1, 4, 5 (of 5)", "begins like a key share")
+	says(t, c, false, "operator unseal", "Entry 2 failed", "Entry 4 is share 5, and is valid")
 }
 
 func TestIrreplaceableOutputIsSynced(t *testing.T) {

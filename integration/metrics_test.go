@@ -242,6 +242,7 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 		c.Limits.MaxKeyBytes = 8000
 		c.Backup.Schedule, c.Backup.To, c.AutoUnseal = time.Hour, t.TempDir(), "file:"+filepath.Join(t.TempDir(), "none")
 	}})
+	importMaterial(t, c, "1d")
 	generateTraffic(t, c)
 	proxy.connect(t, c)
 	full, err := c.Client().CreateAccount(t.Context(), &kms.CreateAccountRequest{})

@@ -119,7 +119,7 @@ func TestRsyslog(t *testing.T) {
 	check(t, n.Stop())
 	wait.Until(t, "rsyslog has the last record", func() bool { return collected(`"AuditStopped"`) })
 
-	if out := run(code(verifying, 0), "audit verify"); !strings.Contains(out, "log is complete") {
+	if out := run(code(verifying, 0), "audit verify"); !strings.Contains(out, "logs are complete") {
 		t.Error("the node's file is not complete")
 	}
 	if out := run(code(sending, 2), "audit verify"); !strings.Contains(out, "intact but incomplete") {

@@ -43,13 +43,13 @@ func ParseKeyRef(s string) (KeyRef, error) {
 	}
 	if strings.HasPrefix(rest, "alias/") {
 		if !validAliasName(rest) {
-			return KeyRef{}, Errorf(CodeInvalidKeyID, "Invalid keyId '%s'", Printable(s))
+			return KeyRef{}, ErrInvalidKeyID(s, false)
 		}
 		ref.Alias = rest
 		return ref, nil
 	}
 	if !validKeyID(rest) {
-		return KeyRef{}, Errorf(CodeInvalidKeyID, "Invalid keyId '%s'", Printable(s))
+		return KeyRef{}, ErrInvalidKeyID(s, false)
 	}
 	ref.ID = rest
 	return ref, nil
@@ -77,7 +77,7 @@ func KeyIDBytes(id string) (raw [16]byte, err error) {
 		at += 2
 	}
 	if !ok {
-		return [16]byte{}, Errorf(CodeInvalidKeyID, "Invalid keyId '%s'", Printable(id))
+		return [16]byte{}, ErrInvalidKeyID(id, false)
 	}
 	return raw, nil
 }

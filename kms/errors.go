@@ -191,7 +191,7 @@ func (c Code) Class() Class {
 type Error struct {
 	Code        Code
 	Message     string
-	Reason      string        // a short machine-readable word: ReasonBusy, or for ClassUnavailable by default the code
+	Reason      string        // a machine-readable word such as ReasonBusy; for ClassUnavailable, by default the code
 	RetryAfter  time.Duration // how long to wait before a retry, for ClassUnavailable and ClassThrottled
 	Unexplained bool          // AWS sends this error without a message, so the AWS doors omit the message too.
 	cause       error

@@ -173,6 +173,9 @@ type (
 		Site    string `json:"site,omitempty"`   // the node's site
 		// whether the node has no vote because a switchover or failover gave the votes to other nodes
 		Standby bool `json:"standby,omitzero"`
+		Silent  bool `json:"silent,omitzero"` // whether the leader has not heard from the node lately
+		// whether the node lacks the disk space to store changes
+		LowOnSpace bool `json:"low_on_space,omitzero"`
 	}
 
 	// MembersAnswer lists the nodes of the cluster.

@@ -120,5 +120,7 @@ type (
 		Seq       uint64    `json:"seq"`  // the position of the head record in the node's audit log
 		Hash      string    `json:"hash"` // the SHA-256 of the head record's line, in base64url without padding
 		Time      time.Time `json:"time"` // the time at which the node signed the head, by its own clock
+		// whether the node is no longer a member of the cluster
+		Removed bool `json:"removed,omitzero"`
 	}
 )

@@ -53,6 +53,7 @@ type (
 
 	// ReEncryptRequest asks for decryption and encryption without the plaintext leaving the node.
 	// KeyID is the destination key; SourceKeyID may be empty for ciphertexts of symmetric keys.
+	// To drop a source context, DestinationEncryptionContext must be an empty map that is not nil.
 	ReEncryptRequest struct {
 		KeyID                          string              `json:"-" path:"key" is:"required,DestinationKey"`
 		SourceKeyID                    string              `json:"source_key_id,omitempty" is:"SourceKey"`
@@ -60,7 +61,7 @@ type (
 		DestinationEncryptionAlgorithm EncryptionAlgorithm `json:"destination_encryption_algorithm,omitempty" is:"required,Encryption"`
 		SourceEncryptionAlgorithm      EncryptionAlgorithm `json:"source_encryption_algorithm,omitempty" is:"required,Encryption"`
 		SourceEncryptionContext        map[string]string   `json:"source_encryption_context,omitempty" is:"Context"`
-		DestinationEncryptionContext   map[string]string   `json:"destination_encryption_context,omitempty" is:"Context"`
+		DestinationEncryptionContext   map[string]string   `json:"destination_encryption_context,omitzero" is:"Context"`
 		DryRunModifiers                []string            `json:"dry_run_modifiers,omitempty" is:"noted,DryRunModifiers"`
 		DryRun                         bool                `json:"dry_run,omitempty" is:"DryRun"`
 		CiphertextBlob                 []byte              `json:"ciphertext"`

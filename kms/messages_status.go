@@ -33,6 +33,8 @@ type (
 		Minutes []Minute `json:"minutes"`
 		// Unchecked describes each check that could not be run, and why.
 		Unchecked []string `json:"unchecked,omitempty"`
+		// UncheckedTopics maps some entries of Unchecked to "settings" or "disk_growth".
+		UncheckedTopics map[string]string `json:"unchecked_topics,omitempty"`
 		// Limits has the highest usage of each limit on stored data. It is absent before release 5.
 		Limits []LimitUsage `json:"limits,omitempty"`
 		// Approvals counts the changes that are waiting for approvers. It is absent if approvals are off.
@@ -92,9 +94,12 @@ type (
 
 	// Finding is a problem that needs an operator's attention.
 	Finding struct {
-		Check  string `json:"check"`  // the name of the check that found the problem
-		Text   string `json:"text"`   // a description of the problem
-		Advice string `json:"advice"` // the recommended action
+		Check  string `json:"check"`          // the name of the check that found the problem
+		Text   string `json:"text"`           // a description of the problem
+		Advice string `json:"advice"`         // the recommended action
+		Node   string `json:"node,omitempty"` // the node that has the problem, if it is one node
+		// Certificate reports whether the cause is a certificate that has expired, or will soon.
+		Certificate bool `json:"certificate,omitzero"`
 	}
 
 	// Minute counts the requests of one minute on the nodes that reported their status. Console requests are

@@ -2,6 +2,7 @@ package seal
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -49,6 +50,7 @@ type Relay struct {
 	mu       sync.Mutex
 	delivery *delivery // nil if no shares are held; guarded by mu
 	closed   bool      // guarded by mu
+	expired  lapse     // guarded by mu
 	tasks    sync.WaitGroup
 }
 
@@ -110,6 +112,10 @@ func (r *Relay) Add(c Config, text string) error {
 		}
 	}
 	r.delivery.addShare(s)
+	r.expired.renew(s.x)
+	if r.delivery.shares.full() {
+		r.expired = lapse{}
+	}
 	r.delivery.checkNow()
 	return nil
 }
@@ -122,6 +128,13 @@ func (r *Relay) Held() int {
 		return 0
 	}
 	return len(r.delivery.shares.shareNumbers)
+}
+
+// Expired returns how many shares expired before there were enough, and were not submitted again.
+func (r *Relay) Expired() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.expired.count()
 }
 
 // Drop wipes the held shares and cancels deliveries in progress, without waiting for them. The Relay can be used again.
@@ -160,6 +173,9 @@ func (r *Relay) begin(c Config) error {
 
 // drop stops the delivery n and wipes its shares. It is safe to call more than once. The caller must hold mu.
 func (r *Relay) drop(n *delivery) {
+	if r.delivery == n && errors.Is(n.ctx.Err(), context.DeadlineExceeded) && !n.shares.full() {
+		r.expired.add(n.shares.shareNumbers)
+	}
 	n.cancel()
 	n.shares.close()
 	if r.delivery == n {

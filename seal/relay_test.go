@@ -475,3 +475,21 @@ func TestVerify(t *testing.T) {
 		t.Errorf("wiped: %v", err)
 	}
 }
+
+func TestRelayRemembersWhatExpired(t *testing.T) {
+	c, texts, _ := newSet(t, 2, 3)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeMembers(t, c, "b")
+		defer f.close()
+		r := f.relay()
+		defer r.Close()
+		add(t, r, c, texts[0])
+		time.Sleep(time.Hour)
+		for i, want := range []int{1, 0} {
+			add(t, r, c, texts[1+i])
+			if got := r.Expired(); got != want {
+				t.Errorf("after %d more shares: got %d expired, want %d", 1+i, got, want)
+			}
+		}
+	})
+}

@@ -24,6 +24,7 @@ type Progress struct {
 	AttemptID    string    // identifies the attempt for Cancel; set only by Submit
 	AttemptLabel string    // 4 characters that tell attempts apart; "" if no attempt is running
 	ExpiresAt    time.Time // when the collected shares are wiped; zero if no attempt is running
+	Expired      int       // shares of attempts that expired, and that were not submitted again
 }
 
 // Unsealer collects shares on one node, one attempt at a time. A rejected share never changes the attempt. An attempt
@@ -32,9 +33,12 @@ type Progress struct {
 type Unsealer struct {
 	expiry        time.Duration
 	allowUnlocked bool
+	// OnExpiry is told how many shares an attempt had when it expired. It may be nil, and must be set before any use.
+	OnExpiry func(shares int)
 
 	mu      sync.Mutex
 	attempt *attempt // guarded by mu; nil if no attempt is running
+	expired lapse    // guarded by mu
 }
 
 // attempt is one unseal attempt. It is guarded by the Unsealer's mu.
@@ -84,6 +88,7 @@ func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier,
 	}
 	a := u.attempt
 	a.shares.add(s)
+	u.expired.renew(s.x)
 	p := u.progress(c)
 	p.AttemptID = a.id
 	if len(a.shares.shareNumbers) < int(c.Threshold) {
@@ -91,10 +96,11 @@ func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier,
 	}
 	b, err := a.shares.unseal(c, u.allowUnlocked)
 	u.drop()
+	u.expired = lapse{}
 	if err != nil {
 		return u.progress(c), nil, err
 	}
-	p.Sealed = false
+	p.Sealed, p.Expired = false, 0
 	return p, b, nil
 }
 
@@ -122,6 +128,7 @@ func (u *Unsealer) Close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.drop()
+	u.expired = lapse{}
 }
 
 // begin starts a new attempt. The caller must hold mu.
@@ -135,9 +142,14 @@ func (u *Unsealer) begin(c Config) error {
 	a.timer = time.AfterFunc(u.expiry, func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		if u.attempt == a {
-			u.drop()
+		if u.attempt != a {
+			return
 		}
+		u.expired.add(a.shares.shareNumbers)
+		if u.OnExpiry != nil {
+			u.OnExpiry(len(a.shares.shareNumbers))
+		}
+		u.drop()
 	})
 	u.attempt = a
 	return nil
@@ -162,7 +174,7 @@ func (u *Unsealer) drop() {
 
 // progress returns the state of the attempt. The caller must hold mu.
 func (u *Unsealer) progress(c Config) Progress {
-	p := Progress{Sealed: true, Threshold: int(c.Threshold), Shares: int(c.Shares)}
+	p := Progress{Sealed: true, Threshold: int(c.Threshold), Shares: int(c.Shares), Expired: u.expired.count()}
 	if a := u.attempt; a != nil {
 		p.Progress, p.AttemptLabel, p.ExpiresAt = len(a.shares.shareNumbers), a.label, a.expiresAt
 	}

@@ -196,11 +196,14 @@ func TestExpiry(t *testing.T) {
 		if got := lockedMemory(t); got != before {
 			t.Errorf("after the expiry VmLck is %s, was %s: the shares were not wiped by themselves", got, before)
 		}
-		if p := u.Status(c); p.Progress != 0 || !p.ExpiresAt.IsZero() {
+		if p := u.Status(c); p.Progress != 0 || !p.ExpiresAt.IsZero() || p.Expired != 2 {
 			t.Errorf("after the expiry: %+v", p)
 		}
 		// The timer of a finished attempt must not end the next attempt.
 		p, _ = submit(t, u, c, texts[0], "")
+		if p.Expired != 1 {
+			t.Errorf("after one holder has submitted again: %+v", p)
+		}
 		time.Sleep(5 * time.Minute)
 		if err := u.Cancel(p.AttemptID); err != nil {
 			t.Error(err)

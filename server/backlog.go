@@ -16,6 +16,12 @@ import (
 // or expiry is late.
 const maxDueKeysScanned = 10_000
 
+// The metrics name the first maxExpiries keys whose imported material expires within expiryNotice.
+const (
+	expiryNotice = 30 * day
+	maxExpiries  = 100
+)
+
 // backlogMeter measures the work that is waiting for the scheduler or for approvers.
 type backlogMeter struct {
 	mu        sync.Mutex
@@ -34,6 +40,20 @@ func (m *backlogMeter) measure(view *catalog.View, now int64) ([]metrics.Due, *c
 		m.until = time.Now().Add(min(backgroundReuse*time.Since(start), time.Minute))
 	}
 	return m.due, m.approvals
+}
+
+// expiries returns the keys whose imported material expires soon. Unless they may be named, it returns only the first.
+func expiries(view *catalog.View, now int64, named bool) (all []metrics.Expiry) {
+	for _, e := range view.Expiries(now+expiryNotice.Milliseconds(), maxExpiries) {
+		if !named {
+			return []metrics.Expiry{{Key: "other", At: time.UnixMilli(e.At)}}
+		}
+		// Replicas of a multi-Region key have the same ID.
+		if !slices.ContainsFunc(all, func(other metrics.Expiry) bool { return other.Key == e.KeyID }) {
+			all = append(all, metrics.Expiry{Key: e.KeyID, At: time.UnixMilli(e.At)})
+		}
+	}
+	return all
 }
 
 func overdueWork(view *catalog.View, now int64) []metrics.Due {

@@ -99,7 +99,8 @@ func (n *node) unreachablePeers() *[]wire.UnreachablePeer {
 	all := []wire.UnreachablePeer{}
 	for _, r := range n.cluster.Reach() {
 		if r.Failure != "" {
-			all = append(all, wire.UnreachablePeer{Name: r.Name, Addr: r.Addr, Error: r.Failure})
+			all = append(all, wire.UnreachablePeer{Name: r.Name, Addr: r.Addr, Error: r.Failure,
+				AnsweredBy: r.AnsweredBy})
 		}
 	}
 	return &all

@@ -48,7 +48,7 @@ func (n *node) limitUses(reuse time.Duration) []limits.Use {
 func (n *node) limitWarnings() (all []codedWarning) {
 	for _, u := range n.limitUses(backgroundReuse) {
 		if u.Warns() && u.Limit.Code != limits.AccountFull {
-			w := warning{text: u.Limit.Warning(), detail: u.Owner()}
+			w := warning{text: u.Limit.Warning(), detail: u.Owner(), limit: u.Limit.Name}
 			all = append(all, codedWarning{w, wire.WarningCode(u.Code())})
 		}
 	}

@@ -164,6 +164,7 @@ func (n *node) addKeyMetrics(s *metrics.State) {
 	}
 	s.Held, s.TimeAhead = n.countHeldDeletions(), n.cluster.LogTimeAhead()
 	s.Scheduler, s.Approvals = n.backlog.measure(view, n.cluster.Clock())
+	s.Expiries = expiries(view, n.cluster.Clock(), n.cfg.MetricsKeys > 0)
 }
 
 // checkMetricsToken checks that the bearer token allows the caller to read the metrics on the API address.

@@ -56,6 +56,7 @@ type node struct {
 	cluster      *cluster.Node
 	transport    *transport.Transport
 	unsealer     *seal.Unsealer
+	runs         atomic.Pointer[[]storage.Run] // nil until the node is up
 	relay        *seal.Relay
 	seen         seenAddresses
 	collector    *collect.Collector
@@ -174,6 +175,9 @@ func (n *node) sealStatusFor(c seal.Config, p seal.Progress) sys.SealStatus {
 	s := sys.SealStatus{Initialized: true, Sealed: n.catalog.Sealed(), Threshold: int(c.Threshold), Shares: int(c.Shares),
 		Progress: p.Progress, AttemptLabel: p.AttemptLabel}
 	s.Opening = s.Sealed && decrypting
+	if s.Sealed && !s.Opening {
+		s.Expired = p.Expired
+	}
 	if !p.ExpiresAt.IsZero() {
 		at := p.ExpiresAt.UTC().Truncate(time.Second)
 		s.ExpiresAt = &at
@@ -229,6 +233,7 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 	answer := &sys.UnsealAnswer{SealStatus: n.sealStatusFor(c, p), AttemptID: p.AttemptID}
 	if cluster {
 		answer.NotRelayed = n.strangers(ctx)
+		answer.Expired = max(answer.Expired, n.relay.Expired())
 	}
 	return answer, nil
 }
@@ -479,7 +484,7 @@ func (n *node) Members(ctx context.Context) ([]kms.Member, error) {
 	out := make([]kms.Member, 0, len(members))
 	for _, m := range members {
 		out = append(out, kms.Member{ID: m.ID, Name: m.Name, APIAddr: m.APIAddr, Voter: m.Voter, Leader: m.Leader,
-			Site: m.Site, Standby: m.Standby,
+			Site: m.Site, Standby: m.Standby, Silent: m.Silent, LowOnSpace: m.LowOnSpace,
 			Sealed: m.Sealed, Healthy: m.Healthy, AppliedIndex: m.Applied, Version: m.Version, Reason: m.Trouble, Demoted: m.Demoted, Replica: m.Replica})
 	}
 	return out, nil

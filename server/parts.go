@@ -95,6 +95,10 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	s.closeOnShutdown("replica", n.cluster.Close)
 	s.runInBackground("comparison of partitions", n.comparePartitions)
 	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
+	n.unsealer.OnExpiry = func(shares int) {
+		n.log.Warn("key shares expired before there were enough; their holders must submit them again",
+			"shares", shares)
+	}
 	s.closeOnShutdown("unsealer", func() error { n.unsealer.Close(); return nil })
 	n.loadSeenAddresses()
 	s.runInBackground("saving of addresses", n.saveSeenAddresses)

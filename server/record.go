@@ -99,7 +99,8 @@ func (n *node) writeRecord(ctx context.Context, rec *audit.Record, err error) er
 	rec.Epoch, rec.Index = v.Epoch(), v.Index()
 	if err != nil {
 		e := kms.AsError(err)
-		rec.ErrorCode, rec.ErrorMessage, rec.Response = string(e.Code), e.Message, nil
+		rec.SetError(e)
+		rec.Response = nil
 	}
 	write := n.audit.Append
 	if hasIntent(rec) {

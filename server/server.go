@@ -196,12 +196,14 @@ func (s *Server) Run(ctx context.Context) error {
 		go func() { served <- s.metricsHTTP.Serve(s.metricsListener) }()
 	}
 	stopKMIP := s.serveKMIP()
+	stoppedOnRequest := s.node.recordRun()
 	s.log.Info("the node is up", "api", s.node.cfg.APIAddr, "peers", s.node.cfg.PeerAddr, "version", s.node.version)
 	var err error
 	select {
 	case <-ctx.Done():
 		s.log.Info("stopping", "api_served_for", s.node.cfg.StopDelay)
 		s.node.recordEvent(eventStopping)
+		stoppedOnRequest()
 	case err = <-s.fatal:
 		if errors.Is(err, ErrRestart) {
 			s.log.Warn("the node is saving its old state and restarting as a new member")

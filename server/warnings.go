@@ -13,13 +13,13 @@ import (
 )
 
 // healthWarnings is the source of both warning fields of a health response, so no text is reported without a code.
-//
-// Commands of releases 1 to 4 recognize some warnings by their text. Those words are in internal/phrase.
 type healthWarnings []wire.NodeWarning
 
 // add appends a warning, unless its text is empty or it is already listed.
-func (all *healthWarnings) add(code wire.WarningCode, text string) {
-	w := wire.NodeWarning{Code: code, Text: strings.ToValidUTF8(text, "?")}
+func (all *healthWarnings) add(code wire.WarningCode, text string) { all.addAbout(code, text, "") }
+
+func (all *healthWarnings) addAbout(code wire.WarningCode, text, limit string) {
+	w := wire.NodeWarning{Code: code, Text: strings.ToValidUTF8(text, "?"), Limit: limit}
 	if text != "" && !slices.Contains(*all, w) {
 		*all = append(*all, w)
 	}
@@ -43,6 +43,7 @@ func (all healthWarnings) fields() (string, *[]wire.NodeWarning) {
 func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	all := clusterWarnings(st, initialized)
 	all.add(wire.WarningPartition, cmp.Or(n.partition.problem(), n.partition.verdict.Load().dissent))
+	all.add(wire.WarningRestarting, n.restartWarning())
 	all.add(wire.WarningCutOff, n.cutOffWarning())
 	all.add(wire.WarningScheduleHeld, n.onHoldWarning())
 	all.add(wire.WarningTimeAhead, n.timeAheadWarning())

@@ -20,10 +20,10 @@ func TestClusterWarningsHaveCodes(t *testing.T) {
 	}{
 		{cluster.Status{Reason: "a"}, true, "", "<nil>"},
 		{cluster.Status{Reason: "a", LeaderName: "x"}, false, "", "<nil>"},
-		{cluster.Status{Reason: "a"}, false, "a", "&[{not_joined a}]"},
-		{cluster.Status{Quarantined: "a", Split: true, Advice: "a", Reason: "a"}, false, "a", "&[{quarantined a}]"},
-		{cluster.Status{Split: true, Advice: "a"}, true, "a", "&[{digest_split a}]"},
-		{cluster.Status{Advice: "a", Receiving: "b"}, true, "a; b", "&[{membership a} {receiving_snapshot b}]"},
+		{cluster.Status{Reason: "a"}, false, "a", "&[{not_joined a }]"},
+		{cluster.Status{Quarantined: "a", Split: true, Advice: "a", Reason: "a"}, false, "a", "&[{quarantined a }]"},
+		{cluster.Status{Split: true, Advice: "a"}, true, "a", "&[{digest_split a }]"},
+		{cluster.Status{Advice: "a", Receiving: "b"}, true, "a; b", "&[{membership a } {receiving_snapshot b }]"},
 	} {
 		text, list := clusterWarnings(tt.status, tt.initialized).fields()
 		if text != tt.text || fmt.Sprint(list) != tt.list {

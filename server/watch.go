@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/server/memory"
 )
@@ -39,6 +40,7 @@ type warning struct {
 	text   string // text appears in the unauthenticated health response, so it names no file, address or region.
 	urgent bool
 	detail string // appears only in the log
+	limit  string // the name of the limit that it is about, if any
 }
 
 func (n warning) line() string {
@@ -146,7 +148,7 @@ func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 // current returns the warnings of the last check, without the details that only the log may have.
 func (w *problemWatcher) current() (all healthWarnings) {
 	for _, n := range *w.warnings.Load() {
-		all.add(n.code, n.text)
+		all.addAbout(n.code, n.text, n.limit)
 	}
 	return all
 }
@@ -207,5 +209,5 @@ func (n *node) recoveryWarnings() []warning {
 		return nil
 	}
 	return []warning{{text: fmt.Sprintf("%s: a drill, merge or rollback needs a memory limit of up to %d MiB",
-		phrase.RecoveryMemory, limit>>20)}}
+		phrase.RecoveryMemory, limit>>20), limit: limits.RecoveryMemory}}
 }

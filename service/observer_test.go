@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -187,4 +188,19 @@ func testPanic(t *testing.T) {
 	if waited := time.Since(began); waited > 0 {
 		t.Errorf("sealing waited %v for the call that panicked", waited)
 	}
+}
+
+func TestTheDelayAfterAFailedLoginIsNoLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &observed{}
+		w := newWorld(t, servicetest.Options{Observer: o,
+			Backoff: limit.NewBackoff(limit.BackoffConfig{Free: -1, First: 2 * time.Hour, Longest: 2 * time.Hour})})
+		o.take()
+
+		wrong := servicetest.Credentials{AccessKeyID: w.Alice.AccessKeyID, Secret: "guessed"}
+		_, _ = w.Service.Do(t.Context(), servicetest.Call(wrong, kms.OpListKeys, &kms.ListRequest{}))
+		if got := o.take(); len(got) != 1 {
+			t.Errorf("got %q, want one request that was quick", got)
+		}
+	})
 }

@@ -26,6 +26,7 @@
 //	                                             manual one
 //	addresses.json         none                  logged; key shares go only to      the same, but not logged
 //	                                             peers until members are seen again
+//	runs.json              none                  earlier restarts are not counted   the same
 //	raft/raft.db           CRC-32C of each       stops                              no vote and no service until a
 //	                       entry and value                                          leader brings it up to date
 //	raft/snapshots/*.snap  SHA-256               uses an older one if the log       the same

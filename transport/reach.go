@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -31,10 +30,27 @@ func (t *Transport) Probe(ctx context.Context, name, addr string) error {
 	if errors.As(err, new(*RefusedError)) {
 		return nil
 	}
-	return errors.New(describeDialError(err, fmt.Sprintf("%v: node %s at %s: ", ErrUnreachable, name, addr)))
+	other, _ := errors.AsType[wrongNodeError](err)
+	return &ProbeError{describeDialError(err), string(other)}
 }
 
-func describeDialError(err error, prefix string) string {
+// ProbeError is the error of Probe.
+type ProbeError struct {
+	text       string
+	AnsweredBy string // the node at the address, if it is another than the expected one
+}
+
+// Error implements error.
+func (e *ProbeError) Error() string { return e.text }
+
+// wrongNodeError is the name in a certificate that should have had another.
+type wrongNodeError string
+
+func (e wrongNodeError) Error() string {
+	return fmt.Sprintf("the peer's certificate names node %q, which is not the expected node", string(e))
+}
+
+func describeDialError(err error) string {
 	dns, isDNS := errors.AsType[*net.DNSError](err)
 	errno, isErrno := errors.AsType[syscall.Errno](err)
 	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
@@ -52,7 +68,10 @@ func describeDialError(err error, prefix string) string {
 		return errno.Error()
 	}
 
-	text := strings.TrimPrefix(err.Error(), prefix)
+	if all, ok := err.(interface{ Unwrap() []error }); ok { // The last one is the cause, without the address.
+		err = all.Unwrap()[len(all.Unwrap())-1]
+	}
+	text := err.Error()
 	return sanitize([]byte(text[:min(len(text), maxProbeError)]))
 }
 

@@ -50,7 +50,7 @@ func (c *credentials) client(name string, channel Channel) *tls.Config {
 				return err
 			}
 			if name != "" && found != name {
-				return fmt.Errorf("the peer's certificate names node %q, which is not the expected node", found)
+				return wrongNodeError(found)
 			}
 			return nil
 		},

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/names"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -123,10 +122,6 @@ func (c Change) edit(r *names.Resolver, asked []right) (had, rights []right, err
 	} else if len(had) > 0 {
 		_, err = r.Do(c.operations().Delete, &kms.DeleteInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
 			Expected: &document})
-	}
-	if phrase.IsOlderNode(err, `"expected"`) {
-		err = kms.Errorf(kms.CodeUnsupported, "Nothing was changed, because the node is too old for this command. "+
-			"Use an upgraded node, or edit the policies with 'lockstep %s policy'.", c.Noun)
 	}
 	if kms.CodeOf(err) == kms.CodeLimitExceeded {
 		advised := *kms.AsError(err)

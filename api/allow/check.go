@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/names"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -36,9 +35,7 @@ func (c Change) check(r *names.Resolver, result *Result, asked []right) error {
 		return nil
 	}
 	reason := err.Error()
-	if phrase.IsOlderNode(err, "") {
-		reason = "the node runs release 4 or earlier."
-	} else if kms.CodeOf(err) == kms.CodeAccessDenied {
+	if kms.CodeOf(err) == kms.CodeAccessDenied {
 		reason = "you lack a permission. " + kms.AsError(err).Message
 	}
 	result.warn("Could not check " + unchecked + ": " + reason)

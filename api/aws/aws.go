@@ -104,7 +104,7 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, in *door.Admission, s 
 // that a proxy replaced the Host header that the client signed. Other errors are returned unchanged.
 func (e *Edge) addHostHint(err error, host string) error {
 	f, ok := Failure(err)
-	if !ok || f.Message != sigv4.MismatchMessage || e.isOwnHost == nil || e.isOwnHost(host) {
+	if !ok || !f.Signature || e.isOwnHost == nil || e.isOwnHost(host) {
 		return err
 	}
 	hinted := *f

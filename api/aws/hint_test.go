@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/auth/sigv4"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -13,17 +12,18 @@ import (
 // not one of the node's names.
 func TestProxiesThatChangeTheHost(t *testing.T) {
 	e := New(Config{Named: func(host string) bool { return host == "kms1:8200" }})
-	refusal := func(message string) error {
-		return kms.Errorf(kms.CodeUnauthenticated, "No.").WithCause(&auth.Failure{Kind: auth.FailureMismatch, Message: message})
+	refusal := func(signature bool) error {
+		return kms.Errorf(kms.CodeUnauthenticated, "No.").
+			WithCause(&auth.Failure{Kind: auth.FailureMismatch, Signature: signature})
 	}
 	for _, tt := range []struct {
 		err  error
 		host string
 		hint bool
 	}{
-		{refusal(sigv4.MismatchMessage), "lockstep", true},
-		{refusal(sigv4.MismatchMessage), "kms1:8200", false},
-		{refusal("Signature expired"), "lockstep", false},
+		{refusal(true), "lockstep", true},
+		{refusal(true), "kms1:8200", false},
+		{refusal(false), "lockstep", false},
 		{kms.Errorf(kms.CodeAccessDenied, "No."), "lockstep", false},
 	} {
 		err := e.addHostHint(tt.err, tt.host)

@@ -29,7 +29,7 @@ func validateInput(v reflect.Value, members []validate.Field, body []byte) error
 	for i := range members { // Reject aliases where AWS KMS accepts only key ids and key ARNs.
 		if m := &members[i]; m.Shape == keyIDWithoutAlias {
 			if id := v.FieldByIndex(m.Index).String(); strings.HasPrefix(id[strings.LastIndexByte(id, ':')+1:], kms.AliasPrefix) {
-				return kms.Errorf(kms.CodeInvalidKeyID, "Invalid keyId '%s'", kms.Printable(id))
+				return kms.ErrInvalidKeyID(id, false)
 			}
 		}
 	}

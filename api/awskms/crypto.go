@@ -33,6 +33,9 @@ func cryptoActions() []*action {
 			}),
 		bind(kms.OpReEncrypt,
 			func(in *reEncryptInput) (*kms.ReEncryptRequest, error) {
+				if in.DestinationEncryptionContext == nil { // In AWS, leaving it out drops the context.
+					in.DestinationEncryptionContext = map[string]string{}
+				}
 				return &kms.ReEncryptRequest{KeyID: in.DestinationKeyID, CiphertextBlob: in.CiphertextBlob, SourceKeyID: in.SourceKeyID,
 					SourceEncryptionContext: in.SourceEncryptionContext, SourceEncryptionAlgorithm: in.SourceEncryptionAlgorithm,
 					DestinationEncryptionContext: in.DestinationEncryptionContext, DestinationEncryptionAlgorithm: in.DestinationEncryptionAlgorithm,

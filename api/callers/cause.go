@@ -9,25 +9,34 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/names"
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 var errOtherAccount = errors.New("the caller is in another account")
 
+// missingPermission is the error of a call that the person may not make.
+type missingPermission string
+
+func (e missingPermission) Error() string { return "You lack " + string(e) }
+
+// call is names.Call, but says which permission is missing.
+func call[A any](s *searcher, op *kms.Operation, request any) (*A, error) {
+	a, err := names.Call[A](s.Resolver, op, request)
+	if kms.CodeOf(err) == kms.CodeAccessDenied {
+		return nil, missingPermission(op.Action)
+	}
+	return a, err
+}
+
 // whoCan says who can do a check that ended with an error.
 func whoCan(err error) string {
-	switch {
-	case errors.Is(err, errOtherAccount):
+	if missing, ok := errors.AsType[missingPermission](err); ok {
+		return missing.Error() + ", which the policy LockstepAuditor has."
+	}
+	if errors.Is(err, errOtherAccount) {
 		return "An identity of the caller's account with the policy LockstepAuditor can check this."
-	case kms.CodeOf(err) != kms.CodeAccessDenied:
-		return kms.AsError(err).Message
 	}
-	missing := "a permission"
-	if m := denial().FindStringSubmatch(kms.AsError(err).Message); m != nil {
-		missing = m[1]
-	}
-	return "You lack " + missing + ", which the policy LockstepAuditor has."
+	return kms.AsError(err).Message
 }
 
 // firstSentence leaves out the rest of an error message, which may advise to undo a revocation.
@@ -42,23 +51,21 @@ func (s *searcher) causeOf(f *record) string {
 		return f.claim().Reason
 	case f.ErrorCode == kms.CodeAccessDenied && !f.isClaim():
 		return cmp.Or(s.explainDenial(f), firstSentence(f.ErrorMessage))
-	case f.ErrorCode == kms.CodeThrottled && strings.Contains(f.ErrorMessage, "rate limit"):
+	case f.reason() == kms.ReasonRateLimit:
 		return "The identity exceeds its request rate limit, which is the setting limits.requests_per_second."
 	}
 	return firstSentence(f.ErrorMessage)
 }
 
-var denial = text.Pattern(`is not authorized to perform: (\S+) on resource: (.+?)(?: because .*)?$`)
-
 // explainDenial simulates a denied call under the current policies. It returns "" if that is not possible.
 func (s *searcher) explainDenial(f *record) string {
-	q := &kms.SimulateRequest{PrincipalARN: f.caller(), Resource: f.resource(),
-		Context: map[string][]string{"aws:SourceIp": {f.SourceIPAddress}}}
-	q.Action, _ = names.Action(f.EventName)
-	if m := denial().FindStringSubmatch(f.ErrorMessage); m != nil { // A call may need several actions.
-		q.Action, q.Resource = m[1], m[2]
+	denied := f.AdditionalEventData
+	if denied.DeniedAction == "" { // A call may need several actions, and older records do not say which was denied.
+		return ""
 	}
-	call := q.Action + " on " + local(q.Resource)
+	q := &kms.SimulateRequest{PrincipalARN: f.caller(), Action: denied.DeniedAction, Resource: denied.DeniedResource,
+		Context: map[string][]string{"aws:SourceIp": {f.SourceIPAddress}}}
+	what := q.Action + " on " + local(q.Resource)
 	if alias := local(q.Resource); strings.HasPrefix(alias, kms.AliasPrefix) && !strings.HasSuffix(q.Action, "Alias") {
 		q.Context["kms:RequestAlias"] = []string{alias}
 		q.Resource = f.key(q.Action)
@@ -77,7 +84,7 @@ func (s *searcher) explainDenial(f *record) string {
 	}
 	a, err := (*kms.SimulateAnswer)(nil), errOtherAccount
 	if f.RecipientAccountID == s.Who.Account {
-		a, err = names.Call[kms.SimulateAnswer](s.Resolver, kms.OpSimulatePrincipalPolicy, q)
+		a, err = call[kms.SimulateAnswer](s, kms.OpSimulatePrincipalPolicy, q)
 	}
 	if err != nil {
 		s.lacks("The deciding statement is unknown. " + whoCan(err))
@@ -86,11 +93,11 @@ func (s *searcher) explainDenial(f *record) string {
 
 	switch a.Access {
 	case kms.AccessNo:
-		return strings.TrimSpace(fmt.Sprintf("%s is now denied%s. %s", call, s.reasonOf(a.Verdict), a.Warning))
+		return strings.TrimSpace(fmt.Sprintf("%s is now denied%s. %s", what, s.reasonOf(a.Verdict), a.Warning))
 	case kms.AccessYes:
-		return call + " was denied, but the policies allow it now, unless a session's own policy denies it."
+		return what + " was denied, but the policies allow it now, unless a session's own policy denies it."
 	}
-	return call + " was denied. The policies allow it only under a condition: " + a.Condition + "."
+	return what + " was denied. The policies allow it only under a condition: " + a.Condition + "."
 }
 
 func (s *searcher) reasonOf(v kms.Verdict) string {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -45,7 +44,7 @@ var (
 // lastingEvents lists the changes whose effect may show only long after them, by the error that they lead to.
 var lastingEvents = map[kms.Code][]*kms.Operation{
 	kms.CodeKeyDisabled:     {kms.OpDisableKey},
-	kms.CodeInvalidState:    {kms.OpScheduleKeyDeletion, kms.OpDeleteImportedKeyMaterial},
+	kms.CodeInvalidState:    {kms.OpScheduleKeyDeletion, kms.OpDeleteImportedKeyMaterial, kms.OpImportKeyMaterial},
 	kms.CodeIncorrectKey:    {kms.OpUpdateAlias},
 	kms.CodeUnauthenticated: {kms.OpDeleteAccessKey, kms.OpUpdateAccessKey, kms.OpDeleteSecretID, kms.OpRevokeSessions},
 	kms.CodeNotFound:        {kms.OpDeleteSecretVersions, kms.OpDestroySecretVersions, kms.OpDestroySecret},
@@ -72,16 +71,7 @@ func (s *searcher) changesSince(caller string, success, failure, refusal *record
 	found = append(found, s.readChanges(q)...)
 
 	c := s.concernsOf(caller, success, failure)
-	add := func(r *record, when string) {
-		change := s.changeOf(r, when)
-		same := func(other Change) bool {
-			other.Time = change.Time
-			return other == change
-		}
-		if !slices.ContainsFunc(all, same) {
-			all = append(all, change)
-		}
-	}
+	add := func(r *record, when string) { all = appendChange(all, s.changeOf(r, when)) }
 	for _, r := range found {
 		switch {
 		case !r.follows(success) || !c.include(r):
@@ -98,6 +88,18 @@ func (s *searcher) changesSince(caller string, success, failure, refusal *record
 	rank := func(c Change) string { return fmt.Sprint(c.Event == nodeStarted, c.When) }
 	slices.SortStableFunc(all, func(a, b Change) int { return cmp.Compare(rank(a), rank(b)) })
 	return all
+}
+
+// appendChange adds a change, unless a later one says the same.
+func appendChange(all []Change, change Change) []Change {
+	same := func(other Change) bool {
+		other.Time = change.Time
+		return other == change
+	}
+	if slices.ContainsFunc(all, same) {
+		return all
+	}
+	return append(all, change)
 }
 
 func (s *searcher) readChanges(q query) []*record {
@@ -147,7 +149,7 @@ func (s *searcher) concernsOf(caller string, success, failure *record) *concerns
 		}
 	}
 
-	if failure != nil && strings.Contains(failure.ErrorMessage, "key store") {
+	if failure != nil && failure.reason() == kms.ReasonKeyStore {
 		c.events = slices.Concat(c.events, keyStoreEvents)
 	}
 	if failure == nil || failure.isClaim() {
@@ -184,24 +186,24 @@ func (s *searcher) addPolicies(c *concerns, arn string) error {
 	case "root":
 		return nil
 	case "role":
-		a, err := names.Call[kms.RoleAnswer](s.Resolver, kms.OpGetRole, q)
+		a, err := call[kms.RoleAnswer](s, kms.OpGetRole, q)
 		if err != nil {
 			return unlessDeleted(err)
 		}
 		entry, op = a.Role, kms.OpListAttachedRolePolicies
 	case "user":
-		a, err := names.Call[kms.UserAnswer](s.Resolver, kms.OpGetUser, q)
+		a, err := call[kms.UserAnswer](s, kms.OpGetUser, q)
 		if err != nil {
 			return unlessDeleted(err)
 		}
-		list, err := names.Call[kms.ListGroupsAnswer](s.Resolver, kms.OpListGroupsForUser, q)
+		list, err := call[kms.ListGroupsAnswer](s, kms.OpListGroupsForUser, q)
 		if err != nil {
 			return err
 		}
 		entry, groups, op = a.User, list.Groups, kms.OpListAttachedUserPolicies
 	}
 
-	attached, err := names.Call[kms.ListAttachedPoliciesAnswer](s.Resolver, op, q)
+	attached, err := call[kms.ListAttachedPoliciesAnswer](s, op, q)
 	if err != nil {
 		return err
 	}

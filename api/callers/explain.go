@@ -84,6 +84,9 @@ func Explain(r *names.Resolver, name string) (*Explanation, error) {
 		return nil, err
 	}
 	e.explain(who, asked)
+	if asked == nil {
+		e.noteOtherAccounts(name)
+	}
 	e.Advice, e.NotChecked = strings.TrimSpace(e.Advice), e.gaps
 	return &e.Explanation, e.err
 }
@@ -148,7 +151,7 @@ func (e *explainer) explain(who query, asked *record) {
 	if g != nil {
 		e.explainFailure(who, g, asked, success)
 	} else if last != nil {
-		e.explainSilence(last, success, refusal, now)
+		e.explainSilence(who, calls, last, success, refusal, now)
 	}
 
 	if r := first(slices.DeleteFunc(calls, func(r *record) bool { return !r.hasFailedItems() })); r != nil {
@@ -246,7 +249,7 @@ func (e *explainer) explainFailure(who query, g *group, asked, anySuccess *recor
 		success = e.successBefore(g, began)
 	}
 
-	e.Caller, e.Unverified, e.Cause = g.caller, failure.isClaim(), e.causeOf(failure)
+	e.Caller, e.Unverified, e.Cause = g.caller, failure.isClaim() && failure.disabledKey() == "", e.causeOf(failure)
 	e.Summary = e.describe(g) + "."
 	if failure == asked {
 		e.Summary = fmt.Sprintf("%s failed with %s at %s%s.", failure.EventName, failure.ErrorCode,
@@ -260,8 +263,10 @@ func (e *explainer) explainFailure(who query, g *group, asked, anySuccess *recor
 		e.Advice = "No earlier success of this call was found. "
 	}
 	if success = cmp.Or(success, anySuccess); success != nil {
-		e.addChanges(success, began, failure, "Unless something has expired or an outside service is down, that "+
-			"points to the application's own deployment.")
+		e.Changes = e.changesSince(e.Caller, success, began, failure)
+		e.adviseOnChanges("Nothing that concerns this caller changed in Lockstep since its last success, according " +
+			"to the audit log. Unless something has expired or an outside service is down, that points to the " +
+			"application's own deployment.")
 	}
 }
 
@@ -275,16 +280,28 @@ func (e *explainer) successBefore(g *group, failure *record) *record {
 	if failure.isLogin() {
 		return cmp.Or(e.latest(q.named(failure.EventName).on(g.caller)), e.lastSuccess(g.caller, q))
 	}
-	return e.lastSuccess(g.caller, q)
+	return cmp.Or(e.lastSuccessOfClaim(g, q), e.lastSuccess(g.caller, q))
 }
 
-func (e *explainer) explainSilence(last, success, refusal *record, now time.Time) {
+func (e *explainer) explainSilence(who query, calls []*record, last, success, refusal *record, now time.Time) {
+	silence := max(0, now.Sub(last.EventTime))
 	e.Summary = fmt.Sprintf("No recorded call keeps failing. The last call arrived at %s, %s ago.",
-		stamp(last.EventTime), max(0, now.Sub(last.EventTime)).Round(time.Second))
-	if success != nil {
-		e.addChanges(success, nil, refusal, "If the application reports errors, its calls no longer arrive under "+
-			"this name. Check its credentials, that its CA file covers the nodes' current certificates, and that "+
-			"it can reach the port of its API.")
+		stamp(last.EventTime), silence.Round(time.Second))
+	if success == nil {
+		return
+	}
+
+	e.Changes = e.changesSince(e.Caller, success, nil, refusal)
+	for _, c := range e.changesToUsed(who, calls, success, now) {
+		e.Changes = appendChange(e.Changes, c)
+	}
+	e.adviseOnChanges("The audit log has no change to this caller since its last success, and none by others " +
+		"within the last day to the keys and secrets that it uses.")
+	// A refusal from its address says little if the caller has got through since.
+	isStranger := refusal != nil && last.isAfter(refusal) && len(e.Connections) == 1
+	if len(e.Changes) == 0 || silence > time.Minute || (len(e.Connections) > 0 && !isStranger) {
+		e.Advice += " If the application reports failed calls, check its credentials, that its CA file covers the " +
+			"nodes' current certificates, and that it can reach the port of its API."
 	}
 }
 
@@ -299,17 +316,15 @@ func (e *explainer) explainStranger(r *record) {
 	}
 }
 
-// addChanges never advises to undo a change, which may be the response to a leak.
-func (e *explainer) addChanges(success, failure, refusal *record, otherwise string) {
-	e.Changes = e.changesSince(e.Caller, success, failure, refusal)
+// adviseOnChanges never advises to undo a change, which may be the response to a leak.
+func (e *explainer) adviseOnChanges(ifNone string) {
 	switch {
 	case len(e.Changes) > 0:
 		e.Advice += "Before you undo a change, ask the person who made it: it may be the response to a leak."
 	case len(e.gaps) > 0:
 		e.Advice += "No change that concerns this caller was found in the records that could be searched."
 	default:
-		e.Advice += "Nothing that concerns this caller changed in Lockstep since its last success, according to " +
-			"the audit log. " + otherwise
+		e.Advice += ifNone
 	}
 }
 

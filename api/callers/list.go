@@ -29,7 +29,9 @@ const (
 func List(r *names.Resolver, nodes []kms.NodeStatus) (findings []status.Finding, gaps []string, err error) {
 	s := &searcher{Resolver: r, nodes: nodes, deadline: time.Now().Add(listTimeout)}
 	now := s.now()
-	failures := slices.DeleteFunc(s.failures(query{}, now.Add(-recent)), func(f *record) bool {
+	failures := s.failures(query{}, now.Add(-recent))
+	findings = s.usesOfDeletedKeys(failures, now)
+	failures = slices.DeleteFunc(failures, func(f *record) bool {
 		return f.caller() == "" || f.claim().Suspended || f.isRoutine()
 	})
 
@@ -37,13 +39,49 @@ func List(r *names.Resolver, nodes []kms.NodeStatus) (findings []status.Finding,
 	for _, g := range s.bound(groups) {
 		s.judge(g, now)
 		if g.keepsFailing() && !s.isIntended(g) {
-			_, _, err = s.Home()
-			name := s.short(g.caller)
-			findings = append(findings, status.CallerFails.With(kms.Printable(name), s.describe(g),
-				text.ShellWord(name)))
+			findings = append(findings, s.finding(g.caller, s.describe(g)))
 		}
 	}
-	return findings, s.gaps, cmp.Or(s.err, err)
+	return findings, s.gaps, s.err
+}
+
+func (s *searcher) finding(caller, what string) status.Finding {
+	_, _, err := s.Home()
+	s.err = cmp.Or(s.err, err)
+	name := s.short(caller)
+	return status.CallerFails.With(kms.Printable(name), what, text.ShellWord(name))
+}
+
+// usesOfDeletedKeys finds the hosts that were still using an access key when it was deleted, and are refused since.
+// Their refusals name nobody, so only the address and the client connect them to the key.
+func (s *searcher) usesOfDeletedKeys(failures []*record, now time.Time) (findings []status.Finding) {
+	refused := map[string][]*record{}
+	for _, f := range failures {
+		if f.caller() == "" && f.ErrorCode == kms.CodeUnauthenticated {
+			refused[f.SourceIPAddress] = append(refused[f.SourceIPAddress], f)
+		}
+	}
+	if len(refused) == 0 {
+		return nil
+	}
+
+	deletions, _ := s.read(changes().named(kms.OpDeleteAccessKey.Name).between(now.Add(-day), time.Time{}), maxGroups)
+	for _, deletion := range deletions {
+		key := deletion.parameter("accessKeyId")
+		last := s.latest(by(key).between(deletion.EventTime.Add(-recent), time.Time{}))
+		if key == "" || last == nil {
+			continue
+		}
+		since := slices.DeleteFunc(slices.Clone(refused[last.SourceIPAddress]), func(f *record) bool {
+			return deletion.isAfter(f) || f.api() != last.api() || f.UserAgent != last.UserAgent
+		})
+		if requests(since) >= minFailures {
+			findings = append(findings, s.finding(last.caller(), fmt.Sprintf("requests from %s fail with %s since its "+
+				"access key %s was deleted at %s (unverified: they name nobody, but that key was in use there)",
+				last.SourceIPAddress, kms.CodeUnauthenticated, key, stamp(deletion.EventTime))))
+		}
+	}
+	return findings
 }
 
 func (s *searcher) bound(groups []*group) []*group {
@@ -139,9 +177,7 @@ func (g *group) keepsFailing() bool {
 func (s *searcher) judge(g *group, now time.Time) {
 	day := query{}.succeeded().between(now.Add(-day), time.Time{})
 	if g.claimSource != "" {
-		if s.lastSuccess(g.caller, day.at(g.claimSource)) != nil {
-			g.success = s.lastSuccess(g.caller, day)
-		}
+		g.success = s.lastSuccessOfClaim(g, day)
 		return
 	}
 
@@ -177,6 +213,16 @@ func (s *searcher) successes(g *group, q query) (found []*record, comparable boo
 		return found, true
 	}
 	return others, false
+}
+
+// lastSuccessOfClaim returns the latest success of the host or access key that is refused. Other hosts may go on with
+// other credentials, even from the same address.
+func (s *searcher) lastSuccessOfClaim(g *group, q query) *record {
+	if key := g.example().disabledKey(); key != "" {
+		q.Principal = key
+		return s.latest(q)
+	}
+	return s.lastSuccess(g.caller, q.at(g.claimSource))
 }
 
 // lastSuccess returns the latest call or login of a caller that matches q.
@@ -237,6 +283,9 @@ func (s *searcher) describe(g *group) string {
 func (g *group) doubt() string {
 	if g.claimSource == "" {
 		return ""
+	}
+	if key := g.example().disabledKey(); key != "" {
+		return " (from " + g.claimSource + ", with the inactive access key " + key + ")"
 	}
 	return " (unverified: refused requests from " + g.claimSource + " name this identity)"
 }

@@ -29,6 +29,8 @@ type record struct {
 		Node, Door, Index string
 		Seq               uint64
 		ClaimedIdentity   claim
+
+		ErrorReason, DeniedAction, DeniedResource string
 	}
 }
 
@@ -40,8 +42,16 @@ type claim struct {
 
 func (r *record) claim() claim { return r.AdditionalEventData.ClaimedIdentity }
 
-// isClaim reports whether anyone could have sent the request.
+// isClaim reports whether the request was not authenticated. Anyone could have sent it, unless it has a disabledKey.
 func (r *record) isClaim() bool { return r.claim().ARN != "" || r.UserIdentity.Type == "Unknown" }
+
+// disabledKey returns the ID of the access key that the request was refused for although its secret was correct, or "".
+func (r *record) disabledKey() string {
+	if !r.isClaim() {
+		return ""
+	}
+	return r.UserIdentity.AccessKeyID
+}
 
 func (r *record) isLogin() bool { return r.EventName == kms.OpAssumeRoleWithWebIdentity.Name }
 
@@ -57,6 +67,8 @@ func (r *record) parameter(name string) string {
 	text, _ := r.RequestParameters[name].(string)
 	return text
 }
+
+func (r *record) reason() string { return r.AdditionalEventData.ErrorReason }
 
 func (r *record) api() string { return cmp.Or(r.AdditionalEventData.Door, "unknown") }
 
@@ -116,7 +128,7 @@ var routineErrors = []kms.Code{kms.CodeAlreadyExists, kms.CodeConflict, kms.Code
 
 // isRoutine reports whether a failure is part of normal work, or is one that clients retry on another node.
 func (r *record) isRoutine() bool {
-	failedCheckAndSet := r.ErrorCode == kms.CodeInvalidState && strings.HasPrefix(r.ErrorMessage, "The newest version")
+	failedCheckAndSet := r.reason() == kms.ReasonCheckAndSet
 	nameLookup := r.EventName == kms.OpGetUser.Name || r.EventName == kms.OpGetRole.Name
 	damaged := r.ErrorCode == kms.CodeUnavailable && r.resource() != ""
 	return failedCheckAndSet || slices.Contains(routineErrors, r.ErrorCode) ||

@@ -7,14 +7,12 @@ package callers
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/names"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -23,15 +21,18 @@ const (
 	day         = 24 * time.Hour
 	maxFailures = 3000 // records that are read
 	maxPages    = 12   // of one search; a page is short if a node runs out of time
+
+	countedRefusals = "UnauthenticatedRefusals" // the event that stands for a flood
 )
 
 // searcher searches the audit log. After an error or the deadline, it finds nothing more.
 type searcher struct {
 	*names.Resolver
-	nodes    []kms.NodeStatus
-	deadline time.Time
-	horizon  time.Time // how far back the failures were read
-	silent   bool      // A node's records are missing.
+	nodes          []kms.NodeStatus
+	deadline       time.Time
+	horizon        time.Time // how far back the failures were read
+	silent         bool      // A node's records are missing.
+	ownAccountOnly bool      // The person may not read the records of other accounts.
 
 	gaps []string // sentences about what could not be checked
 	err  error
@@ -127,8 +128,6 @@ func (s *searcher) read(q query, limit int) (found []*record, all bool) {
 
 func (s *searcher) fail(q query, err error) {
 	switch class := kms.CodeOf(err).Class(); {
-	case phrase.IsOlderNode(err, phrase.UnknownParameter):
-		s.err = errors.New("this check requires nodes that run release 9 or later")
 	case q.Resource != "" && (class == kms.ClassInvalid || class == kms.ClassNotFound): // A caller chose this name.
 		s.lacks("The records of " + kms.Printable(q.Resource) + " could not be searched.")
 	default:
@@ -142,6 +141,10 @@ func (s *searcher) failures(q query, since time.Time) []*record {
 	if !all && len(found) > 0 {
 		since = found[len(found)-1].EventTime
 		s.lacks(fmt.Sprintf("Only the latest %d failed calls were read, back to %s.", len(found), stamp(since)))
+	}
+	if r := s.latest(query{}.named(countedRefusals).between(since, time.Time{})); r != nil {
+		s.lacks("Many unauthenticated requests, last from " + kms.Printable(r.SourceIPAddress) + ", were only " +
+			"counted. A caller whose credentials are unknown to the cluster may be among them.")
 	}
 	s.horizon = since
 	return found
@@ -195,7 +198,7 @@ func (s *searcher) noteGaps(q query, page *kms.LookupEventsAnswer) {
 	if q.StartTime != "" && page.Coverage != nil {
 		s.lacks(names.Gaps(page.Coverage)...)
 	}
-	if page.OwnAccountOnly {
+	if s.ownAccountOnly = page.OwnAccountOnly; s.ownAccountOnly {
 		s.lacks("The records of other accounts and of the nodes need the permission " + kms.ActionReadAudit + ".")
 	}
 	if page.SilentNodes == 0 {

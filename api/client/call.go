@@ -504,7 +504,7 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 	return nil
 }
 
-// These refusals have no codes of their own. Released nodes send these words, so they never change.
+// Nodes of release 9 give these refusals no reason, and programs must be able to repeat a lost check-and-set.
 var (
 	checkAndSetLost    = regexp.MustCompile(`^The newest version of .+ is \d+, not \d+; nothing was written`)
 	checkAndSetMissing = regexp.MustCompile(`^(Writing to .+ requires|A write of .+ needs) the check-and-set parameter`)
@@ -528,9 +528,10 @@ func responseError(n *node, r *http.Response, body []byte) error {
 	e := kms.Errorf(in.Error.Code, "%s", in.Error.Message)
 	e.Reason = in.Error.Reason
 	switch {
-	case e.Code == kms.CodeInvalidState && checkAndSetLost.MatchString(e.Message):
+	case e.Reason == kms.ReasonCheckAndSet, e.Code == kms.CodeInvalidState && checkAndSetLost.MatchString(e.Message):
 		e = e.WithCause(kms.ErrCheckAndSet)
-	case e.Code == kms.CodeValidation && checkAndSetMissing.MatchString(e.Message):
+	case e.Reason == kms.ReasonCheckAndSetRequired,
+		e.Code == kms.CodeValidation && checkAndSetMissing.MatchString(e.Message):
 		e = e.WithCause(kms.ErrCheckAndSetRequired)
 	}
 	if s, err := strconv.Atoi(r.Header.Get("Retry-After")); err == nil && s > 0 {

@@ -9,7 +9,6 @@ import (
 	"net/http/httptrace"
 	"os"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -253,14 +252,19 @@ func (c *Client) askHedged(ctx context.Context, t target, o *options, n *node, o
 	return winner, failed[winner.index]
 }
 
-// olderNode matches the refusals of a node that lacks a route or a field. Their wording never changes.
-var olderNode = regexp.MustCompile("nothing at this path|unknown member|no query parameter")
+// mayBeOlderNode reports whether a refusal may mean that the node lacks a route or a field which others have.
+func mayBeOlderNode(e *Error) bool {
+	return e.Err.Code == kms.CodeInvalidRequest || e.Err.Reason == kms.ReasonUnknownRoute
+}
 
 // isConclusive reports whether every node would give this result, so that a slower one is not worth waiting for.
 func isConclusive(err error) bool {
 	e, answered := errors.AsType[*Error](err)
-	return err == nil || answered && e.RequestID != "" && !mayRetry(err, retryAlways) &&
-		!olderNode.MatchString(e.Err.Message) && (e.Status <= http.StatusConflict || e.Err.Code == kms.CodeDryRun)
+	if !answered {
+		return err == nil
+	}
+	return e.RequestID != "" && !mayRetry(err, retryAlways) && !mayBeOlderNode(e) &&
+		(e.Status <= http.StatusConflict || e.Err.Code == kms.CodeDryRun)
 }
 
 // askConnected is askHedged for a request that must not run at two nodes at once. It leaves n only if another node has

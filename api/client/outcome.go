@@ -135,5 +135,5 @@ func hidesOutcome(err error) bool {
 		kms.CodeConflict, kms.CodeKeyStoreFailed, kms.CodeThrottled, kms.CodeNotFound:
 		return true
 	}
-	return e.Err.Reason == reasonNotANode || olderNode.MatchString(e.Err.Message)
+	return e.Err.Reason == reasonNotANode || mayBeOlderNode(e)
 }

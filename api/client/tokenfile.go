@@ -104,10 +104,11 @@ func (f TokenFile) remedy(err error) string {
 		return ": set " + roleVariable + " to the ARN that 'lockstep role get' shows"
 	case kms.CodeAccessDenied:
 		return ": check that the role exists and trusts the token's subject; " + otherAccount
-	case kms.CodeInvalidIdentityToken:
-		if strings.Contains(err.Error(), "not trusted") { // Only these words tell this fault from the others.
-			return ": check the account's OIDC provider; " + otherAccount
-		}
+	}
+	switch kms.ReasonOf(err) {
+	case kms.ReasonUntrustedToken:
+		return ": check the account's OIDC provider; " + otherAccount
+	case kms.ReasonUnusableToken:
 		return ": write a new token to " + f.Path
 	}
 	return ""

@@ -18,8 +18,9 @@ func showCluster(v *visit) error {
 		s.Findings = slices.DeleteFunc(s.Findings, func(f kms.Finding) bool { return f.Check == "backup_none" })
 	}
 	addFailingCallers(v, s)
-	v.Data["Measuring"] = slices.ContainsFunc(s.Unchecked, status.IsStillMeasuring)
-	s.Unchecked = slices.DeleteFunc(s.Unchecked, status.IsStillMeasuring)
+	isMeasuring := func(gap string) bool { return s.UncheckedTopics[gap] == status.TopicGrowth }
+	v.Data["Measuring"] = slices.ContainsFunc(s.Unchecked, isMeasuring)
+	s.Unchecked = slices.DeleteFunc(s.Unchecked, isMeasuring)
 
 	keys, healthy := 0, 0
 	for _, n := range s.Keys {

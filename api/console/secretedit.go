@@ -34,7 +34,7 @@ func (v *visit) warn(warning string) {
 
 // replaceValue writes what the visitor typed, and names the fields that it lacks.
 func replaceValue(v *visit, r *kms.PutSecretRequest) (string, error) {
-	value, warnings, err := parseSecretValue(v.Text(secretField))
+	value, err := parseSecretValue(v.Text(secretField))
 	if err != nil {
 		return "", err
 	}
@@ -57,7 +57,6 @@ func replaceValue(v *visit, r *kms.PutSecretRequest) (string, error) {
 	if dropped := envfile.Dropped(previous, value); len(dropped) > 0 {
 		v.warn(fmt.Sprintf("It dropped the fields %s of version %d.", listFields(dropped), old.Version.Version))
 	}
-	v.warn(strings.Join(warnings, " "))
 	v.warn(envfile.RunWarning(previous, value))
 	return "", nil
 }

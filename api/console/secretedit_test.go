@@ -76,7 +76,7 @@ func TestAnInterruptedEditNeverBecomesAReplacement(t *testing.T) {
 }
 
 func TestWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
-	const newline, run, compose = "value ends with a newline", "will refuse this secret", "Docker Compose"
+	const newline, run = "value ends with a newline", "will refuse this secret"
 	s := newSecretSite(t, 1)
 	for i, step := range []struct{ form, warning, stored string }{
 		{"edit=change&field=p&content=hunter2%0D%0A", newline, `"hunter2\n"`},
@@ -89,7 +89,6 @@ func TestWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
 		{"content=p%3Da%0D%0APATH%3Dhunter2", run, `"PATH":"hunter2"`},
 		{"edit=restore&version=1", "", `{"p":"hunter1"}`},
 		{"edit=restore&version=5", run, `"stripe-key":"hunter2"`},
-		{"content=p%3D$$hunter2%0D%0Astripe-key%3Dc", compose, `"$$hunter2"`},
 		{"content=p%3D$2b$10$abc%0D%0Astripe-key%3Dc", "", `"$2b$10$abc"`},
 	} {
 		page := s.save(1+i, step.form)
@@ -119,11 +118,10 @@ func TestEveryEditAsksBeforeItDestroys(t *testing.T) {
 	}
 }
 
-func TestWholeValueNamesWhatItDropsAndLeavesAsText(t *testing.T) {
+func TestWholeValueNamesWhatItDrops(t *testing.T) {
 	s := newSecretSite(t, 1)
-	page := s.save(1, "content="+url.QueryEscape("URL=${hunter2}"))
-	if !strings.Contains(page, `dropped the fields "p" of version 1`) || strings.Contains(page, "hunter") ||
-		!strings.Contains(page, `as text in the fields "URL"`) {
+	page := s.save(1, "content="+url.QueryEscape("URL=hunter2"))
+	if !strings.Contains(page, `dropped the fields "p" of version 1`) || strings.Contains(page, "hunter") {
 		t.Error(page)
 	}
 	var many string

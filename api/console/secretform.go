@@ -197,32 +197,28 @@ func saveSecret(v *visit) error {
 	return nil
 }
 
-// parseSecretValue returns the JSON object for a text that is either JSON or a .env file, and the warnings about
-// the latter. Its errors name only a line's number, because errors are logged.
-func parseSecretValue(text string) (_ kms.Sensitive, warnings []string, _ error) {
+// parseSecretValue returns the JSON object for a text that is either JSON or a .env file. Its errors name only a
+// line's number, because errors are logged.
+func parseSecretValue(text string) (kms.Sensitive, error) {
 	if strings.HasPrefix(strings.TrimSpace(text), "{") {
 		if wrong, is := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &struct{}{})); is {
-			return nil, nil, kms.Errorf(kms.CodeValidation,
-				"Nothing was written: the value is not valid JSON at line %d.",
+			return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: the value is not valid JSON at line %d.",
 				1+strings.Count(text[:max(0, wrong.Offset-1)], "\n"))
+		}
+		if err := envfile.CheckNotResponse([]byte(text)); err != nil {
+			return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: %s.", err)
 		}
 		var value bytes.Buffer
 		err := json.Compact(&value, []byte(text))
-		return value.Bytes(), nil, err
+		return value.Bytes(), err
 	}
-	file, err := envfile.Read([]byte(text), false)
+	fields, err := envfile.Parse([]byte(text), envfile.Options{})
 	if err != nil {
-		return nil, nil, kms.Errorf(kms.CodeValidation, "Nothing was written: %s.", err)
+		message := strings.ReplaceAll(err.Error(), "--expand", "'lockstep secret put --expand'")
+		return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: %s.", message)
 	}
-	if len(file.Fields) == 0 {
-		return nil, nil, kms.Errorf(kms.CodeValidation, "Nothing was written: the value is empty.")
+	if len(fields) == 0 {
+		return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: the value is empty.")
 	}
-	if len(file.Unexpanded) > 0 {
-		warnings = append(warnings, "References to variables were stored as text in the fields "+
-			listFields(file.Unexpanded)+". To resolve them, use 'lockstep secret put --expand'.")
-	}
-	if len(file.UnlikeCompose) > 0 {
-		warnings = append(warnings, envfile.ComposeWarning(listFields(file.UnlikeCompose)))
-	}
-	return envfile.Encode(file.Fields), warnings, nil
+	return envfile.Encode(fields), nil
 }

@@ -81,8 +81,9 @@ func TestSecretValuesAreReadAsTyped(t *testing.T) {
 		"export b = ' <x> '\n#c=d\na=1=2":  `{"a":"1=2","b":" <x> "}`,
 		" {\n\"n\": 12345678901234567890}": `{"n":12345678901234567890}`,
 		"c2VjcmV0Cg==":                     "line 1", "a=1\nb": "line 2", "{\n\n]": "line 3", " \n": "empty",
+		"a=${B}": "'lockstep secret put --expand'", `{"value":"","version":{"version":1,"key_id":""}}`: "whole output",
 	} {
-		if got, _, err := parseSecretValue(text); string(got) != want && !strings.Contains(fmt.Sprint(err), want) {
+		if got, err := parseSecretValue(text); string(got) != want && !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q gives %s, %v", text, string(got), err)
 		}
 	}
@@ -170,7 +171,7 @@ func TestAReaderOfOneSecretFindsIt(t *testing.T) {
 
 func TestTheEditFormKeepsEveryValue(t *testing.T) {
 	const value = `{"#a":" \"x\" # y\r\n","export b":"'$c\\\u0000","e":"","n":[1.10,null]}`
-	if got, _, err := parseSecretValue(indentJSON(value)); string(got) != value {
+	if got, err := parseSecretValue(indentJSON(value)); string(got) != value {
 		t.Errorf("%s, %v", string(got), err)
 	}
 }

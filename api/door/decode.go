@@ -128,8 +128,14 @@ func checkListedObjects(body []byte) error {
 	}
 }
 
+// WrongType is the cause of the error for a member of a body that has the wrong type or value.
+type WrongType struct{ jsontext.Pointer }
+
+// Error implements error.
+func (e WrongType) Error() string { return "wrong type at " + quoteField(e.Pointer) }
+
 func decodeError(err error) error {
-	refuse := func(format string, args ...any) error {
+	refuse := func(format string, args ...any) *kms.Error {
 		return kms.Errorf(kms.CodeInvalidRequest, format, args...)
 	}
 	var corrupt base64.CorruptInputError
@@ -141,7 +147,7 @@ func decodeError(err error) error {
 		case errors.As(err, &corrupt), isBytes(semantic):
 			return refuse("The member %s is not standard base64 with padding.", name)
 		default:
-			return refuse("The member %s has the wrong type or value.", name)
+			return refuse("The member %s has the wrong type or value.", name).WithCause(WrongType{semantic.JSONPointer})
 		}
 	}
 	if syntactic, ok := errors.AsType[*jsontext.SyntacticError](err); ok {

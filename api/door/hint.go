@@ -22,7 +22,8 @@ const (
 // because a proxy may have decoded them.
 func notFoundError(r *mux.Router, q *http.Request) error {
 	path := q.URL.EscapedPath()
-	hint := phrase.NoSimilarRoute + " /v1/openapi.json lists all paths."
+	const general = phrase.NoSimilarRoute + " /v1/openapi.json lists all paths."
+	var hint string
 	there := strings.TrimRight(path, "/")
 	segments := strings.Split(there, "/")
 	if strings.Contains(there, "//") {
@@ -32,12 +33,14 @@ func notFoundError(r *mux.Router, q *http.Request) error {
 	} else if continuesAfterKey(segments) {
 		operation := kms.Printable(strings.Join(segments[nameSegment+1:], "/"))
 		return kms.Errorf(kms.CodeNotFound, "Keys have no operation %q. There is %s.%s",
-			operation, phrase.NoRoute, hint)
+			operation, phrase.NoRoute, general).Because(kms.ReasonUnknownRoute)
 	} else if there = joinNameSegments(r, q, segments); there != "" {
 		hint = " A slash in a name must be encoded as %2F: " + there
 		if strings.Count(there, "/") == nameSegment { // Any ending fits into a name, also a mistyped operation.
 			hint = fmt.Sprintf(" If %.60q is meant as an operation, it is unknown.%s", segments[len(segments)-1], hint)
 		}
+	} else {
+		return kms.Errorf(kms.CodeNotFound, "There is %s.%s", phrase.NoRoute, general).Because(kms.ReasonUnknownRoute)
 	}
 	return kms.Errorf(kms.CodeNotFound, "There is %s.%s", phrase.NoRoute, kms.Printable(hint))
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -29,16 +28,9 @@ func (r *Resolver) AuditResource(q *kms.LookupEventsRequest) (*kms.AuditResource
 	// The period is empty, because only the resource is wanted.
 	page, err := Call[kms.LookupEventsAnswer](r, kms.OpLookupEvents,
 		&kms.LookupEventsRequest{Resource: typed, StartTime: "9999-01-01T00:00:00Z"})
-	older := phrase.IsOlderNode(err, phrase.UnknownParameter) || err == nil && page.Resource == nil
 	switch {
-	case older:
-		err = kms.Errorf(kms.CodeNotFound, "There is no key %s, and the server runs a release that cannot search "+
-			"for secrets or folders. Upgrade it, or use an upgraded node.", kms.Printable(typed))
-		if _, notKey := kms.ParseKeyRef(strings.TrimPrefix(typed, "key/")); notKey == nil ||
-			isARN(typed) && parts[2] == "kmip" {
-			useKey(typed)
-			return nil, nil
-		}
+	case err == nil && page.Resource == nil:
+		return nil, kms.Errorf(kms.CodeUnsupported, "The node did not resolve the name. Use an upgraded node.")
 	case err != nil && !isMissing(err):
 		return nil, err
 	case err == nil && page.Resource.Type == kms.AuditResourceKey:
@@ -46,13 +38,8 @@ func (r *Resolver) AuditResource(q *kms.LookupEventsRequest) (*kms.AuditResource
 		return page.Resource, nil
 	}
 	if alias := Key(typed); !isARN(typed) && strings.HasPrefix(alias, kms.AliasPrefix) {
-		find := r.recordedKey
-		if !older { // The node has ruled out an existing alias. Asking again would put a refusal into the audit log.
-			find = func(alias string) (string, error) {
-				return r.formerKey(alias, kms.Errorf(kms.CodeNotFound, "There is no such alias."))
-			}
-		}
-		switch key, noAlias := find(alias); {
+		// The node has ruled out an existing alias. Asking again would put a refusal into the audit log.
+		switch key, noAlias := r.formerKey(alias, kms.Errorf(kms.CodeNotFound, "There is no such alias.")); {
 		case noAlias == nil && err != nil:
 			useKey(key)
 			return nil, nil

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -68,8 +67,8 @@ func TestAnUnknownOperationOfAKeyIsNamed(t *testing.T) {
 		}
 
 		// A newer command must be able to tell that this node lacks the operation.
-		if got := phrase.IsOlderNode(kms.Errorf(e.Code, "%s", e.Message), phrase.NoSimilarRoute); got != unknown {
-			t.Errorf("%s: IsOlderNode is %t, want %t", path, got, unknown)
+		if (e.Reason == kms.ReasonUnknownRoute) != unknown {
+			t.Errorf("%s: got the reason %q, want an unknown route: %t", path, e.Reason, unknown)
 		}
 	}
 }

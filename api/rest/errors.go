@@ -1,8 +1,9 @@
 package rest
 
 import (
-	"strings"
+	"errors"
 
+	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
@@ -12,17 +13,17 @@ func (b *binding) explain(err error) error {
 	e := *kms.AsError(err)
 	e.Message = validate.RESTMessage(&e, b.route.Request)
 
-	if quoted, ok := strings.CutPrefix(e.Message, "Invalid keyId '"); ok && e.Code == kms.CodeInvalidKeyID {
+	if id, ok := errors.AsType[*kms.InvalidKeyID](err); ok && e.Code == kms.CodeInvalidKeyID {
 		advice := "Specify a key ID or ARN. Where an alias is accepted, write alias/NAME, or alias%2FNAME in a path."
-		if ref, _ := kms.ParseKeyRef(strings.TrimSuffix(quoted, "'")); ref.Alias != "" {
+		if id.IsAlias {
 			advice = "This operation does not accept an alias. Specify the key's ID or ARN."
 		}
-		e.Message = "Invalid key identifier '" + quoted + ". " + advice
+		e.Message = "Invalid key identifier '" + id.Given + "'. " + advice
 	}
 
 	writesValue := b.route.Operation == kms.OpPutSecret || b.route.Operation == kms.OpImportSecret
-	wrongType := strings.HasSuffix(e.Message, `value" has the wrong type or value.`)
-	if writesValue && wrongType && !strings.Contains(e.Message, `"metadata/`) {
+	wrong, isWrong := errors.AsType[door.WrongType](err)
+	if writesValue && isWrong && wrong.LastToken() == "value" && wrong.Parent() != "/metadata" {
 		e.Message += " Encode the text of the secret's JSON object in standard base64, and send that as a string."
 	}
 	return &e

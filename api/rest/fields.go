@@ -69,8 +69,9 @@ var fieldDocs = map[string]fieldDoc{
 	"encryption_context": {
 		"Non-secret name-value pairs that are bound to the ciphertext. Decryption requires the same pairs.",
 		map[string]string{"app": "shop"}},
-	"source_encryption_context":      {"The encryption context of the original ciphertext.", nil},
-	"destination_encryption_context": {"The encryption context of the new ciphertext.", nil},
+	"source_encryption_context": {"The encryption context of the original ciphertext.", nil},
+	"destination_encryption_context": {"The encryption context of the new ciphertext. Required if there is a " +
+		"source context; {} drops it.", nil},
 	"encryption_algorithm": {
 		"The encryption algorithm. The default is SYMMETRIC_DEFAULT.", "SYMMETRIC_DEFAULT"},
 	"source_encryption_algorithm":      {"The encryption algorithm of the original ciphertext.", nil},

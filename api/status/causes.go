@@ -57,6 +57,7 @@ var causes = []cause{
 	{topic: siteAlone},
 	{topic: allEmpty},
 	{topic: sealedOnPurpose},
+	{restarting, nil, []*Kind{unheard, bearing, behind, noLease}},
 	{topic: sealedByDamage},
 	{topic: sealedReason},
 	{peerNetwork, nil, []*Kind{AuditUnreadable}},

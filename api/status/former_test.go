@@ -21,6 +21,7 @@ func causesOf(members []kms.Member, nodes ...any) []kms.Finding {
 			n.Health = &h
 		} else {
 			n.Error = state.(string)
+			n.Proxied = strings.Contains(n.Error, "through the proxy")
 		}
 		r.Nodes = append(r.Nodes, &Reported{Node: n})
 	}

@@ -22,7 +22,7 @@ func (r *Report) Judge(now time.Time) {
 	leading, running, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	r.MarkLeftBehind()
 	r.SkipNodes((*Reported).gap)
-	r.SkipNodes((*Reported).growthGap)
+	r.skipGrowth()
 	r.SkipNodes((*Reported).peersGap)
 	for _, n := range r.Nodes {
 		if n.Health != nil && !n.LeftBehind && !IsQuarantined(n.Health) {
@@ -168,11 +168,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 			r.Warn(overdue, Label(m, "event"), late)
 		}
 	})
-	s.Each("lockstep_key_pending_deletion_last_request_timestamp_seconds", func(m *dto.Metric) {
-		if ago := now.Sub(time.Unix(int64(Number(m)), 0)); ago < time.Hour {
-			r.Warn(deletion, Label(m, "key_id"), name, countOf(ago.Minutes(), "minute"))
-		}
-	})
+	r.judgeKeys(n, now)
 	if broken := s.Sum("lockstep_unreadable_records"); broken > 0 {
 		r.Warn(unreadable, name, countOf(broken, "record"))
 	}

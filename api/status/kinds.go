@@ -92,12 +92,14 @@ var (
 			"'{rejoin} --addr URL --unseal', where URL is the address of a node that took over. If this node took "+
 			"part in the failover, or there was none, follow the node's message").taking("node message rejoin")
 	sealed            = sealedReason.saying("{node} is sealed").plainly(sealedReason.plainText, "")
+	sealedInPart      = sealed.saying("{node} is sealed: {progress}").taking("node progress")
+	sealedRestarting  = sealed.as(restarting)
 	sealedAndIsolated = sealed.advising(sealed.Advice) // Shares cannot help it yet.
 
 	sealedOnPurpose = kind(Problem, "sealed", "{node} is sealed, because an operator sealed it on purpose",
 		"ask that person before you unseal, because it may be the response to an intrusion. To find out who it was, "+
-			"run 'lockstep audit search --event Seal'. If all nodes are sealed, search their audit files for "+
-			"\"eventName\":\"Seal\" instead. Then run 'lockstep operator unseal --cluster'").
+			"run 'lockstep audit search --event Seal'. It skips sealed nodes, so also search their audit files "+
+			"for \"eventName\":\"Seal\". Then run 'lockstep operator unseal --cluster'").
 		plainly("{node}: sealed on purpose by an operator", "")
 	sealedBesideOther = sealed.advising("unseal only this node, because another was sealed on purpose: 'lockstep " +
 		"operator unseal --addr {addr}'").like(sealed).taking("node addr")
@@ -230,6 +232,10 @@ var (
 	scheduleHeld = told.advising(followMessage).plainly("",
 		"review the keys that are pending deletion, and cancel each deletion that you no longer want: 'lockstep key "+
 			"cancel-deletion KEY', then 'lockstep key enable KEY'. Then run the command above")
+	restarting = kind(Problem, "restarting", "{node}: {message}",
+		"find out what stops the node before you unseal it again. Read its log, the kernel's log for a lack of "+
+			"memory, and the events of systemd or Kubernetes. This warning ends once the node has run for 10 minutes").
+		taking("node message")
 	dataDirMissing = kind(Problem, "data_dir_missing", "{node}: {message}",
 		"do not stop or restart a node yet, because memory may hold the only copy of the keys. First take a backup: "+
 			saveManually+". Then see \"A deleted data directory\" in docs/operations/recovery.md").
@@ -455,8 +461,15 @@ var (
 	overdue = kind(Problem, "overdue", "{event} is overdue by {span}",
 		"check the leader's log, and check that the nodes' clocks agree").taking("event span")
 	deletion = kind(Problem, "deletion", "key {key} is pending deletion but was requested on {where} {minutes} ago",
-		"if the key is still needed, run 'lockstep key cancel-deletion {key}', then 'lockstep key enable {key}'. Add "+
-			"--region if the key is in another region").taking("key where minutes")
+		"first ask the person who scheduled the deletion, because it may be an erasure that must go ahead. "+
+			"'lockstep audit report {key}' shows that person and the callers. Only if the key is still needed, run "+
+			"'lockstep key cancel-deletion {key}', then 'lockstep key enable {key}'. Add --region if the key is in "+
+			"another region").taking("key where minutes")
+	describedDeletion = deletion.saying("key {key} ({about}) is pending deletion but was requested on {where} " +
+		"{minutes} ago").taking("key where minutes about")
+	materialExpiry = kind(Reminder, "material_expiry", "the imported material of {key} {expires} at {time}",
+		"the key does not work after that. If it is still needed, import the same material again with a later "+
+			"expiry or none: 'lockstep key import KEY --material FILE'").taking("key expires time")
 	unreadable = kind(Problem, "unreadable", "{node}: {records} cannot be decrypted",
 		"keep every data directory, and look for the records in the node's log").taking("node records")
 	KeyLocked = kind(Problem, "key_locked", "nobody can manage {keys}",

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 )
 
 func TestKMIPClientsAreReportedOnce(t *testing.T) {
@@ -15,9 +14,8 @@ func TestKMIPClientsAreReportedOnce(t *testing.T) {
 	now := time.Now()
 	// For 0 days, the node's metrics cannot be read.
 	for days, want := range map[int]string{-1: "db of account 1 expired on", 29: "expires on", 31: "",
-		0: phrase.KMIPCertificate} {
-		n := &Reported{Node: Node{Health: &wire.HealthAnswer{Name: "a", Warning: phrase.KMIPCertificate,
-			Leader: true}}}
+		0: "problem 0"} {
+		n := &Reported{Node: Node{Health: warnedOf(wire.WarningKMIPClientExpiry)}}
 		if days != 0 {
 			n.Sample, _ = Parse(fmt.Appendf(nil, "# TYPE %s gauge\n%[1]s{account=\"1\",client=\"db\"} %d\n", metric,
 				now.AddDate(0, 0, days).Unix()), now)

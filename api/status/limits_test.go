@@ -15,7 +15,8 @@ func TestEveryLimitHasAFinding(t *testing.T) {
 		judge := func(usage ...kms.LimitUsage) []kms.Finding {
 			n := &Reported{Node: Node{Health: warnedOf()}}
 			if l.Code != limits.Silent {
-				*n.Health.Warnings = []wire.NodeWarning{{Code: wire.WarningCode(l.Code), Text: l.Warning()}}
+				*n.Health.Warnings = []wire.NodeWarning{{Code: wire.WarningCode(l.Code), Text: l.Warning(),
+					Limit: l.Name}}
 			}
 			r := Report{Nodes: []*Reported{n, n}}
 			r.Judge(time.Now())

@@ -116,7 +116,7 @@ func (r *Report) judgeUnreachable(n *Reported) {
 
 	c := r.census()
 	u, err := url.Parse(n.Addr)
-	switch k := connectionKind(n.Error, len(c.silent) < len(r.Nodes)); {
+	switch k := connectionKind(&n.Node, len(c.silent) < len(r.Nodes)); {
 	case k == wrongHost && err == nil && r.answeringNode(n, u.Hostname()) != "":
 		r.Warn(otherNode, n.Addr, n.Error, r.answeringNode(n, u.Hostname()))
 	case k == wrongHost && err == nil:

@@ -83,12 +83,9 @@ func TestNoRemovalIsAdvisedWhileMostNodesAreSilent(t *testing.T) {
 }
 
 func TestAdviceForACertificateThatANodeWarnsOf(t *testing.T) {
-	for warning, renew := range map[string]bool{
-		"the peer certificate has expired on 2026-12-01":               true,
-		"the api certificate ends in less than 14 days, on 2026-12-01": true,
-		"the certificate before stays in use: not confirmed":           false,
-	} {
-		r := &Report{Nodes: []*Reported{{Node: Node{Health: &wire.HealthAnswer{Leader: true, Warning: warning}}}}}
+	for warning, renew := range map[wire.WarningCode]bool{wire.WarningCertificateExpiry: true,
+		wire.WarningTLSReload: false} {
+		r := &Report{Nodes: []*Reported{{Node: Node{Health: warnedOf(warning)}}}}
 		r.Judge(time.Unix(1, 0))
 		if checks(r.rendered()) != "told" || strings.Contains(r.rendered()[0].Advice, "cert renew") != renew {
 			t.Errorf("%s: %v", warning, r.rendered())

@@ -44,21 +44,16 @@ func (r *Report) judgeNotices(n *Reported, now time.Time) {
 	})
 }
 
-const (
-	diskGrowth  = "disk growth"
-	needsUptime = "the 30-day estimate needs six hours of uptime"
-)
-
-// growthGap says why a node that reports its disks cannot give notice of a full one.
-func (n *Reported) growthGap() (subject, reason string) {
-	_, hasDisks := n.Sample.Value("lockstep_disk_remaining_seconds")
-	switch left, ok := n.Sample.Value("lockstep_disk_sustained_remaining_seconds"); {
-	case hasDisks && !ok:
-		return diskGrowth, "this version gives only seven days' notice"
-	case math.IsNaN(left):
-		return diskGrowth, needsUptime
-	}
-	return "", ""
+// skipGrowth names the nodes that cannot give notice of a full disk yet.
+func (r *Report) skipGrowth() {
+	from := len(r.Unchecked)
+	r.SkipNodes(func(n *Reported) (subject, reason string) {
+		if left, _ := n.Sample.Value("lockstep_disk_sustained_remaining_seconds"); math.IsNaN(left) {
+			return "disk growth", "the 30-day estimate needs six hours of uptime"
+		}
+		return "", ""
+	})
+	r.tagSkipped(from, TopicGrowth)
 }
 
 // JudgeCollected takes the findings about disks and certificates from the cluster status, for the nodes whose metrics
@@ -84,12 +79,13 @@ func (r *Report) JudgeCollected(a *kms.ClusterStatusAnswer) {
 		}
 	}
 	r.SkipNodes((*Reported).gap)
-	if len(GrowthGaps(r.Unchecked)) == 0 {
-		r.Unchecked = append(r.Unchecked, GrowthGaps(a.Unchecked)...)
+	if len(r.GrowthGaps()) == 0 {
+		r.collectSkipped(a, TopicGrowth)
 	}
 	for _, f := range all {
 		if (f.is(spaceNotice, certificateNotice, kmipNotice, inodes, inodesNotice) && !measured[f.Subject]) ||
-			(f.is(peerNetwork, dataDirMissing, stalled) && r.nodeNamed(f.Subject) == nil) {
+			(f.is(peerNetwork, dataDirMissing, stalled, restarting) && r.nodeNamed(f.Subject) == nil) ||
+			f.is(materialExpiry) {
 			r.warnOnce(f)
 		}
 	}

@@ -96,7 +96,8 @@ func TestDiskGrowthWithoutAnEstimateIsNotChecked(t *testing.T) {
 	for want, left := range []float64{math.Inf(1), math.NaN()} {
 		s := gauges(t, map[string]float64{"disk_sustained_remaining_seconds": left})
 		r := Report{Nodes: []*Reported{{Node: Node{Health: warnedOf()}, Sample: s}}}
-		if r.Judge(time.Unix(1, 0)); len(GrowthGaps(r.Unchecked)) != want {
+		r.Judge(time.Unix(1, 0))
+		if len(r.GrowthGaps()) != want {
 			t.Errorf("%v: %v", left, r.Unchecked)
 		}
 	}

@@ -47,7 +47,7 @@ func (r *Report) judgePeers(members []kms.Member) {
 }
 
 func (r *Report) warnUnreachablePeer(from *wire.HealthAnswer, p wire.UnreachablePeer, to ...*wire.HealthAnswer) {
-	if other := answeringPeer(p); other != "" {
+	if other := p.AnsweredBy; other != "" {
 		r.warnOnce(otherPeer.With(from.Name, DescribeUnreachable(p), other))
 		return
 	}
@@ -71,8 +71,8 @@ func (r *Report) warnUnreachablePeer(from *wire.HealthAnswer, p wire.Unreachable
 func (r *Report) answeringNode(n *Reported, host string) string {
 	for _, other := range r.Nodes {
 		for _, p := range UnreachablePeers(other.Health) {
-			if peerHost, _, _ := net.SplitHostPort(p.Addr); peerHost == host && answeringPeer(p) != "" {
-				return answeringPeer(p)
+			if peerHost, _, _ := net.SplitHostPort(p.Addr); peerHost == host && p.AnsweredBy != "" {
+				return p.AnsweredBy
 			}
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
 	"github.com/lockstep-kms/lockstep/internal/limits"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -46,6 +45,7 @@ var warningKinds = map[wire.WarningCode]*Kind{
 	wire.WarningConnectionsAbandoned: connectionsAbandoned,
 	wire.WarningPartition:            toldPartition,
 	wire.WarningConfigInvalid:        configInvalid,
+	wire.WarningRestarting:           restarting,
 }
 
 // WarningCodes returns the warning codes of this release.
@@ -72,71 +72,42 @@ func ReasonAdvice(code string) string {
 	return ""
 }
 
-// warningsOf returns the warnings of a node of any release.
+// warningsOf returns the warnings of a node. If it sends only their text, that counts as one warning without a code.
 func warningsOf(h *wire.HealthAnswer) []wire.NodeWarning {
-	if h.Warnings == nil || len(*h.Warnings) == 0 {
-		return legacyWarnings(h.Warning)
-	}
-	return *h.Warnings
-}
-
-// legacyWarnings splits the single text that nodes of releases 1 to 4 send. An unknown part gets an empty code.
-func legacyWarnings(text string) (all []wire.NodeWarning) {
-	if text == "" {
-		return nil
-	}
-	for part := range strings.SplitSeq(text, "; ") {
-		code := legacyCode(part)
-		if last := len(all) - 1; code == "" && last >= 0 && all[last].Code == "" {
-			all[last].Text += "; " + part // Some warnings contain the separator.
-			continue
-		}
-		all = append(all, wire.NodeWarning{Code: code, Text: part})
-	}
-	return all
-}
-
-func legacyCode(text string) wire.WarningCode {
 	switch {
-	case strings.HasPrefix(text, phrase.CutOff):
-		return wire.WarningCutOff
-	case strings.HasPrefix(text, phrase.MemoryLow):
-		return wire.WarningMemoryLow
-	case strings.HasPrefix(text, phrase.AccountFull):
-		return wire.WarningAccountFull
-	case strings.HasPrefix(text, phrase.KMIPCertificate):
-		return wire.WarningKMIPClientExpiry
-	case strings.Contains(text, phrase.CertificateExpired), strings.Contains(text, phrase.CertificateExpiring):
-		return wire.WarningCertificateExpiry
+	case h.Warnings != nil && len(*h.Warnings) > 0:
+		return *h.Warnings
+	case h.Warning != "":
+		return []wire.NodeWarning{{Text: h.Warning}}
 	}
-	return ""
+	return nil
 }
 
-// limitWarning returns the finding for a node's warning about a limit. The texts of those warnings never change.
-func limitWarning(k *Kind, text string) Finding {
-	if i := slices.IndexFunc(limits.All, func(l *limits.Limit) bool { return l.Warning() == text }); i >= 0 {
-		return k.With(text, limits.All[i].Remedy)
+// limitWarning returns the finding for a node's warning about a limit.
+func limitWarning(k *Kind, w wire.NodeWarning) Finding {
+	if w.Limit == limits.RecoveryMemory {
+		return recoveryMemory.With(w.Text)
 	}
-	if strings.HasPrefix(text, phrase.RecoveryMemory) {
-		return recoveryMemory.With(text)
+	f := k.With(w.Text, followMessage)
+	if i := slices.IndexFunc(limits.All, func(l *limits.Limit) bool { return l.Name == w.Limit }); i >= 0 {
+		f.Args["remedy"], f.Args["limit"] = limits.All[i].Remedy, w.Limit
 	}
-	return k.With(text, followMessage)
+	return f
 }
 
-func isWarningOf(f Finding, l *limits.Limit) bool { return f.Args["message"] == l.Warning() }
+func isWarningOf(f Finding, l *limits.Limit) bool { return f.Args["limit"] == l.Name }
 
 // collected returns those findings of a cluster status that a command cannot always find by itself. They keep their
 // text. Those about disks and certificates become notices.
 func collected(a *kms.ClusterStatusAnswer) (all []Finding) {
 	for _, f := range a.Findings {
-		node, _, _ := strings.Cut(f.Text, ": ")
 		var k Kind
 		switch f.Check {
 		case backupAhead.Check:
 			all = append(all, toldAhead.With(f.Text, f.Advice))
 			continue
 		case told.Check, unreachable.Check:
-			if f.Advice != phrase.RenewCertificate {
+			if !f.Certificate {
 				continue
 			}
 			fallthrough
@@ -148,6 +119,10 @@ func collected(a *kms.ClusterStatusAnswer) (all []Finding) {
 			k = *kmipNotice
 		case peerNetwork.Check:
 			k = *peerNetwork
+		case restarting.Check:
+			k = *restarting
+		case materialExpiry.Check:
+			k = *materialExpiry
 		case dataDirMissing.Check:
 			k = *dataDirMissing
 		case stalled.Check:
@@ -167,23 +142,15 @@ func collected(a *kms.ClusterStatusAnswer) (all []Finding) {
 		}
 
 		k.Text = "{message}"
-		all = append(all, Finding{Kind: &k, Subject: node, Args: map[string]string{"message": f.Text}})
+		all = append(all, Finding{Kind: &k, Subject: f.Node, Args: map[string]string{"message": f.Text}})
 	}
 	return all
 }
 
-// GrowthGaps returns the entries of a cluster status's Unchecked, which are only text, that are about disk growth.
-func GrowthGaps(unchecked []string) []string {
-	return slices.DeleteFunc(slices.Clone(unchecked), func(s string) bool { return !strings.Contains(s, diskGrowth) })
-}
-
-// IsStillMeasuring reports whether an entry of Unchecked ends by itself.
-func IsStillMeasuring(gap string) bool { return strings.HasSuffix(gap, needsUptime) }
-
 // connectionKind returns the kind that the error of a connection indicates, or nil. If other nodes respond, a proxy may
 // merely report that this one is down.
-func connectionKind(err string, othersRespond bool) *Kind {
-	says := func(words string) bool { return strings.Contains(err, words) }
+func connectionKind(n *Node, othersRespond bool) *Kind {
+	says := func(words string) bool { return strings.Contains(n.Error, words) }
 	proxyRefuses := says("Forbidden") || says("Proxy Authentication") || says("proxyconnect")
 	switch {
 	case says("certificate has expired"):
@@ -192,7 +159,7 @@ func connectionKind(err string, othersRespond bool) *Kind {
 		return wrongHost
 	case says("signed by unknown authority"):
 		return unknownCA
-	case says("NO_PROXY") && (proxyRefuses || !othersRespond):
+	case n.Proxied && (proxyRefuses || !othersRespond):
 		return proxy
 	}
 	return nil
@@ -203,13 +170,6 @@ func certificateHosts(err string) []string {
 	_, hosts, _ := strings.Cut(err, "certificate is valid for ")
 	hosts, _, _ = strings.Cut(hosts, ", not ")
 	return strings.Split(hosts, ", ")
-}
-
-// answeringPeer returns the node that answered in place of an unreachable peer, or "".
-func answeringPeer(p wire.UnreachablePeer) string {
-	_, name, _ := strings.Cut(p.Error, `the peer's certificate names node "`)
-	name, _, _ = strings.Cut(name, `"`)
-	return name
 }
 
 // JudgeConfig adds the findings for the warnings of a stopped node's configuration.

@@ -48,7 +48,8 @@ type Report struct {
 	// LacksBackups reports whether a directory is missing or empty on the operator's machine. It may be nil.
 	LacksBackups func(dir string) bool `json:"-"`
 
-	unasked bool // whether JudgeUnasked found a member that was not queried
+	topics  map[string]string // of some entries of Unchecked
+	unasked bool              // whether JudgeUnasked found a member that was not queried
 }
 
 // Node holds the status that a node reports to unauthenticated callers.
@@ -59,6 +60,8 @@ type Node struct {
 	SealStatus *wire.SealStatus   `json:"seal_status,omitempty"`
 	// LeftBehind says that the health of another node supersedes this one's.
 	LeftBehind bool `json:"left_behind,omitzero"`
+	// Proxied says that the failed request went through a proxy.
+	Proxied bool `json:"-"`
 }
 
 // State describes the node's state in a word or two.

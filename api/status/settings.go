@@ -29,6 +29,7 @@ func (r *Report) judgeSettings(members []kms.Member, reports map[string]*nodeRep
 
 	if len(unknown) > 0 && len(nodes) > 0 {
 		r.Skip(settingsOf+strings.Join(unknown, ", "), "only unsealed nodes of the same release report them")
+		r.tagSkipped(len(r.Unchecked)-1, topicSettings)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
@@ -49,9 +50,5 @@ func (r *Report) CollectSettings(a *kms.ClusterStatusAnswer) {
 			r.warnOnce(f)
 		}
 	}
-	for _, gap := range a.Unchecked {
-		if strings.HasPrefix(gap, settingsOf) {
-			r.Unchecked = append(r.Unchecked, gap)
-		}
-	}
+	r.collectSkipped(a, topicSettings)
 }

@@ -16,7 +16,8 @@ func TestFindingsAboutSites(t *testing.T) {
 	leader := &wire.HealthAnswer{Name: "x", Site: "a", Initialized: true, Leader: true, CanWrite: true}
 	// A replica never stands for election, so it may go on naming its last leader.
 	cut := &wire.HealthAnswer{Name: "y", Site: "b", Initialized: true, CanServeCrypto: true, CutOff: true,
-		ServesForSeconds: 604000, Reason: "no_quorum", LeaderName: "x", Warning: "this node is cut off from the leader"}
+		ServesForSeconds: 604000, Reason: "no_quorum", LeaderName: "x",
+		Warnings: &[]wire.NodeWarning{{Code: wire.WarningCutOff, Text: "this node is cut off from the leader"}}}
 	ended := &wire.HealthAnswer{Name: "y", Site: "b", Initialized: true, Reason: "no_lease"}
 	old := &wire.HealthAnswer{Name: "y", Site: "b", Initialized: true, Sealed: true, Reason: "quarantined"}
 	with := func(b kms.Site) *kms.SitesAnswer {

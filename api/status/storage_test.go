@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 )
 
 func TestFullAccountsAndShortMemory(t *testing.T) {
@@ -20,12 +19,15 @@ func TestFullAccountsAndShortMemory(t *testing.T) {
 		{metrics: memory + "102e6"},
 		{metrics: `lockstep_account_used_ratio{account="1",limit="x"} 0.94`},
 		{memory + "100e6", "", "memory memory ", "81 of 100 MB"},
-		{"", phrase.MemoryLow, "memory memory ", "a is short of memory"},
-		{`lockstep_account_used_ratio{account="1",limit="x"} 1`, phrase.AccountFull, "account_full ",
+		{"", "memory_low", "memory memory ", "a is short of memory"},
+		{`lockstep_account_used_ratio{account="1",limit="x"} 1`, "account_full", "account_full ",
 			"account 1 is full"},
-		{"", phrase.AccountFull, "account_full ", "--metrics-token"},
+		{"", "account_full", "account_full ", "--metrics-token"},
 	} {
-		n := &Reported{Node: Node{Health: &wire.HealthAnswer{Name: "a", Warning: tt.told, Leader: true}}}
+		n := &Reported{Node: Node{Health: warnedOf()}}
+		if tt.told != "" {
+			n.Health = warnedOf(wire.WarningCode(tt.told))
+		}
 		if tt.metrics != "" {
 			var err error
 			if n.Sample, err = Parse([]byte(types+tt.metrics+"\n"), time.Now()); err != nil {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // metricGroups lists what Judge reads from a node's metrics. A node that reports on the subject always has the metric,
@@ -20,6 +22,38 @@ var metricGroups = []struct{ subject, metric string }{
 
 // Skip records that something could not be checked.
 func (r *Report) Skip(subject, reason string) { r.Unchecked = append(r.Unchecked, subject+": "+reason) }
+
+// The topics of those entries of Unchecked that programs select.
+const (
+	topicSettings = "settings"
+	TopicGrowth   = "disk_growth" // It ends by itself.
+)
+
+// tagSkipped gives a topic to the entries of Unchecked from an index on.
+func (r *Report) tagSkipped(from int, topic string) {
+	for _, gap := range r.Unchecked[from:] {
+		if r.topics == nil {
+			r.topics = map[string]string{}
+		}
+		r.topics[gap] = topic
+	}
+}
+
+// collectSkipped copies the entries of a cluster status's Unchecked that have a topic.
+func (r *Report) collectSkipped(a *kms.ClusterStatusAnswer, topic string) {
+	from := len(r.Unchecked)
+	for _, gap := range a.Unchecked {
+		if a.UncheckedTopics[gap] == topic {
+			r.Unchecked = append(r.Unchecked, gap)
+		}
+	}
+	r.tagSkipped(from, topic)
+}
+
+// GrowthGaps returns the entries of Unchecked that are about disk growth.
+func (r *Report) GrowthGaps() []string {
+	return slices.DeleteFunc(slices.Clone(r.Unchecked), func(gap string) bool { return r.topics[gap] != TopicGrowth })
+}
 
 // SkipNodes calls Skip for the nodes for which gap returns a subject. Nodes with the same gap share an entry.
 func (r *Report) SkipNodes(gap func(*Reported) (subject, reason string)) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/text"
@@ -27,9 +28,29 @@ func (r *Report) judgeSealed(n *Reported) {
 		r.Warn(sealedUnasked, h.Name)
 	case anyBy(wire.SealedByOperator):
 		r.Warn(sealedBesideOther, h.Name, n.Addr)
+	case HasWarning(h, wire.WarningRestarting):
+		r.Warn(sealedRestarting, h.Name)
+	case n.SealStatus.Progress > 0 || n.SealStatus.Expired > 0:
+		r.Warn(sealedInPart, h.Name, describeProgress(n.SealStatus))
 	default:
 		r.Warn(sealed, h.Name)
 	}
+}
+
+func describeProgress(s *wire.SealStatus) string {
+	said := fmt.Sprintf("it has %d of %s", s.Progress, text.Count(s.Threshold, "key share"))
+	if s.ExpiresAt != nil {
+		said += ", until " + s.ExpiresAt.Format(time.RFC3339)
+	}
+	if s.Expired > 0 {
+		said += "; " + DescribeExpired(s.Expired)
+	}
+	return said
+}
+
+// DescribeExpired says what to do about the key shares that a node has dropped.
+func DescribeExpired(shares int) string {
+	return text.Count(shares, "earlier share") + " expired, and must be submitted again"
 }
 
 // judgeUnseal warns about a node that has an auto-unseal provider but would stay sealed after a restart.

@@ -46,7 +46,7 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 				r.warnOnce(k.With(w.Text, sitename.Rejoin(r.anySite())))
 			}
 		case limitNear, limitReminder, limitReached:
-			r.warnOnce(limitWarning(k, w.Text))
+			r.warnOnce(limitWarning(k, w))
 		case openItems, notCompared: // Every node reports them, and their counts may differ briefly.
 			if !r.Has(k) {
 				r.Warn(k, w.Text)

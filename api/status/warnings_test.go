@@ -98,14 +98,9 @@ func TestUnknownCodeOfANodeLeftBehindIsShown(t *testing.T) {
 	}
 }
 
-func TestWarningsOfOlderNodes(t *testing.T) {
-	const receiving = "this node is receiving the cluster's state; leave it running"
-	got := findingsOf(&wire.HealthAnswer{Name: "a", Warning: receiving + "; the api certificate has expired on " +
-		"2026-12-01; some keys cannot be reached; this node is short of memory: it stores nothing new; " +
-		"an account is full or nearly so; a KMIP client's certificate is no longer valid"}, nil)
-	want := []*Kind{told, certificate, told, memoryFull, accountFull, kmipClient}
-	if !slices.EqualFunc(got, want, func(f kms.Finding, k *Kind) bool { return f.Advice == k.Advice }) ||
-		got[0].Text != "a: "+receiving {
+func TestAWarningWithoutACodeIsShownAsItIs(t *testing.T) {
+	got := findingsOf(&wire.HealthAnswer{Name: "a", Warning: "this node is short of memory; and more"}, nil)
+	if len(got) != 1 || got[0].Text != "a: this node is short of memory; and more" || got[0].Advice != told.Advice {
 		t.Error(got)
 	}
 }

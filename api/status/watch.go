@@ -111,9 +111,9 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 			n.Health = &wire.HealthAnswer{Name: m.Name, Initialized: true, Sealed: m.Sealed, Leader: m.Leader, Version: m.Version, AppliedIndex: m.AppliedIndex}
 			n.SampleError = "a node that is sealed or runs another version sends no report"
 		default:
-			m.Healthy, n.Error = false, m.Reason
-			if m.Reason == "" || strings.HasSuffix(m.Reason, "not responding") { // The finding already says that.
-				n.Error = "the node did not report in time"
+			m.Healthy, n.Error = false, "the node did not report in time"
+			if m.Reason != "" && !m.Silent {
+				n.Error = m.Reason
 			}
 		}
 		r.Nodes, a.Nodes = append(r.Nodes, n), append(a.Nodes, n.status(m))
@@ -143,7 +143,10 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 	a.MayFail = r.JudgeMembers(judged).MayFail
 	a.Serves, a.Writes, a.Keys, a.Level, a.Backup = r.Serves, r.Writes, r.Keys, r.Level, r.Backup
 	a.Findings, a.Approvals = Render(r.Findings), r.Approvals
-	a.Unchecked = r.Unchecked
+	for i, f := range r.Findings {
+		a.Findings[i].Node, a.Findings[i].Certificate = f.Subject, f.is(certificate, expired)
+	}
+	a.Unchecked, a.UncheckedTopics = r.Unchecked, r.topics
 	return a
 }
 

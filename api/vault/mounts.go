@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -13,7 +14,6 @@ import (
 	"time"
 	"uuid"
 
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/mounts"
 )
@@ -214,9 +214,8 @@ func (r *request) enableMount(version string, s *kms.UpdateMountRequest) error {
 	}
 	r.forbid("Lockstep has no plugins", "plugin_name")
 	m, err := call[kms.MountAnswer](r, kms.OpCreateMount, q)
-	if kms.CodeOf(err) == kms.CodeAlreadyExists {
-		_, where, _ := strings.Cut(kms.AsError(err).Message, phrase.PathInUse)
-		return kms.Errorf(kms.CodeAlreadyExists, "%s%s", phrase.PathInUse, strings.TrimSuffix(where, "."))
+	if inUse, ok := errors.AsType[*kms.PathInUse](err); ok {
+		return kms.Errorf(kms.CodeAlreadyExists, "%s", inUse)
 	}
 	if err != nil {
 		return err

@@ -93,6 +93,8 @@ type UnreachablePeer struct {
 	Name  string `json:"name"`
 	Addr  string `json:"addr"`  // the member's peer address
 	Error string `json:"error"` // why the last attempt failed
+	// AnsweredBy is the node whose certificate was presented at Addr, if that was another node.
+	AnsweredBy string `json:"answered_by,omitempty"`
 }
 
 // Supersedes reports whether the cluster has gone on with h's node, and left the other's behind. Either may be nil.
@@ -117,6 +119,8 @@ type SealStatus struct {
 	Progress     int        `json:"progress"`
 	AttemptLabel string     `json:"attempt_label,omitempty"` // a 4-character label of the current unseal attempt
 	ExpiresAt    *time.Time `json:"expires_at,omitempty"`
+	// Expired is the number of key shares that expired before there were enough. Their holders must submit them again.
+	Expired int `json:"expired,omitzero"`
 	// Opening says that the node needs no more shares and is decrypting its records.
 	Opening bool `json:"opening,omitzero"`
 }
@@ -208,6 +212,6 @@ type ErrorDetail struct {
 	Message   string   `json:"message"`
 	RequestID string   `json:"request_id"`
 	// Reason gives the cause of every 503. For a 429, it is "node_busy" if the node had no capacity left, so that
-	// another node may serve the request.
+	// another node may serve the request. Some other errors have a reason that tells them from others of their code.
 	Reason string `json:"reason,omitempty"`
 }

@@ -8,6 +8,8 @@ type NodeWarning struct {
 	Code WarningCode `json:"code"`
 	// Text describes the problem to an operator. Its wording may change.
 	Text string `json:"text"`
+	// Limit is the name of the limit, if the warning is about one.
+	Limit string `json:"limit,omitempty"`
 }
 
 // WarningCode identifies a kind of NodeWarning.
@@ -43,6 +45,7 @@ const (
 	WarningConnectionsAbandoned WarningCode = "connections_abandoned"
 	WarningPartition            WarningCode = "partition"
 	WarningConfigInvalid        WarningCode = "config_invalid"
+	WarningRestarting           WarningCode = "restarting"
 )
 
 // IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.

@@ -227,6 +227,7 @@ type Anchor struct {
 	Node      string    `json:"node"`
 	PublicKey []byte    `json:"public_key"` // Ed25519 public key of the node's audit key
 	Seq       uint64    `json:"seq"`
-	Hash      string    `json:"hash"` // formatted by Hash.String
-	Time      time.Time `json:"time"` // time at which the node signed the head
+	Hash      string    `json:"hash"`             // formatted by Hash.String
+	Time      time.Time `json:"time"`             // time at which the node signed the head
+	Removed   bool      `json:"removed,omitzero"` // The node was no longer a member.
 }

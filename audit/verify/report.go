@@ -9,15 +9,23 @@ import (
 
 // Report is the result of verifying a set of files.
 type Report struct {
-	Complete bool           `json:"complete"` // every chain is complete, and none is absent
-	Nodes    []Node         `json:"nodes"`    // sorted by name, then by age
-	Absent   []chain.Anchor `json:"absent"`   // the checkpoint's anchors of chains that have no file
-	Remarks  []string       `json:"remarks"`
+	Complete bool      `json:"complete"` // every chain is complete, and none is absent
+	Nodes    []Node    `json:"nodes"`    // sorted by name, then by age
+	Absent   []Absence `json:"absent"`   // the checkpoint's anchors of chains that have no file
+	Remarks  []string  `json:"remarks"`
+}
+
+// Absence is an anchor whose chain is in none of the files.
+type Absence struct {
+	chain.Anchor
+	// Excused reports whether the checkpoint or a signed record shows that the node was removed or replaced.
+	Excused bool `json:"excused"`
 }
 
 // Node is the result for one chain. A node has several if it was replaced without its audit files.
 type Node struct {
-	Name      string    `json:"node"` // "" for lines that name no node
+	Name      string    `json:"node"`  // "" for lines that name no node
+	Label     string    `json:"chain"` // Name, with "#2" and so on for a later chain
 	Files     int       `json:"files"`
 	Records   uint64    `json:"records"`   // number of chained records
 	Unchained uint64    `json:"unchained"` // number of records without a link, each of which is a fault
@@ -50,6 +58,9 @@ type Node struct {
 	MoreRanges  uint64 `json:"more_ranges"`
 	MoreRemarks uint64 `json:"more_remarks"`
 }
+
+// IsVerified reports whether a signature or the checkpoint vouches for any record.
+func (n *Node) IsVerified() bool { return n.Heads > 0 || n.Anchored }
 
 // Range is a range of records, both ends included.
 type Range struct {

@@ -168,11 +168,31 @@ func TestReplacedNode(t *testing.T) {
 			accepted(t, o, []string{fresh.all()})
 			accepted(t, o, []string{old.text(1, 20) + fresh.text(1, 5) + old.text(21, 21) + fresh.text(6, 44)})
 			r := accepted(t, o, []string{fresh.text(6, 44), old.text(12, 21), fresh.text(1, 5), old.text(1, 11)})
-			if len(r.Nodes) != 2 || r.Complete != (o == after) {
+			if len(r.Nodes) != 2 || r.Complete != (o.Checkpoint == after.Checkpoint) {
 				t.Errorf("%+v", r)
 			}
 		}
 		accepted(t, after, []string{fresh.all()}, "absent: n1")
+
+		for _, tt := range []struct {
+			file            string
+			only            []string
+			absent, excused bool
+		}{
+			{fresh.all(), nil, true, true},
+			{fresh.all(), []string{"n1#2"}, false, false},
+			{fresh.all(), []string{"n1#1"}, true, false},
+			{old.all(), nil, true, false},
+			{old.all(), []string{"n1#1"}, false, false},
+		} {
+			o := after
+			o.Only = tt.only
+			r := accepted(t, o, []string{tt.file})
+			if (len(r.Absent) > 0) != tt.absent || (tt.absent && r.Absent[0].Excused != tt.excused) {
+				t.Errorf("only %q: got the absent logs %+v; want one: %t, excused: %t", tt.only, r.Absent, tt.absent,
+					tt.excused)
+			}
+		}
 		refused(t, after, []string{old.text(1, 15)}, 16, "missing at the end")
 		refused(t, after, []string{old.text(1, 15), fresh.all()}, 16, "missing at the end")
 		refused(t, after, []string{old.all(), fresh.text(1, 30)}, 31, "missing at the end")

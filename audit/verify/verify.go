@@ -47,6 +47,8 @@ type Options struct {
 	Sink string
 	// Partial accepts files that begin in the middle of a chain.
 	Partial bool
+	// Only limits the report to these nodes, such as "kms1", or chains, such as "kms1#2". If it is empty, all count.
+	Only []string
 }
 
 // Files verifies the files, which may be in any order and from several nodes. It returns an error only if the files
@@ -155,7 +157,7 @@ func read(files []fileStart, o Options) (*Report, error) {
 	if len(v.chains) == 0 {
 		return nil, errors.New("the files contain no audit records")
 	}
-	return v.report(), nil
+	return v.report()
 }
 
 func (v *verifier) readFile(f File) error {
@@ -247,29 +249,24 @@ func (v *verifier) newChain(name string) *node {
 	return n
 }
 
-func (v *verifier) report() *Report {
-	r := &Report{Complete: true, Absent: []chain.Anchor{}, Remarks: append([]string{}, v.remarks...)}
+func (v *verifier) report() (*Report, error) {
+	r := &Report{Complete: true, Absent: []Absence{}, Remarks: append([]string{}, v.remarks...)}
 	for _, name := range slices.Sorted(maps.Keys(v.chains)) {
 		// Later chains go first, so that an earlier one is not asked for their anchors.
 		for _, n := range slices.Backward(v.chains[name]) {
 			n.finish()
 		}
-		for _, n := range v.chains[name] {
-			r.Nodes = append(r.Nodes, n.Node)
-			r.Complete = r.Complete && n.Complete
-		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(v.anchors)) {
-		for _, a := range v.anchors[name] {
-			if a.owner == nil {
-				r.Absent = append(r.Absent, a.Anchor)
-				r.Complete = false
-			}
-		}
+
+	names := slices.AppendSeq(slices.Collect(maps.Keys(v.chains)), maps.Keys(v.anchors))
+	slices.Sort(names)
+	var selectable []string
+	for _, name := range slices.Compact(names) {
+		selectable = append(selectable, v.addNode(r, name)...)
 	}
 	r.Remarks = append(r.Remarks, v.unknownSinks()...)
 	if v.Checkpoint == nil {
 		r.Remarks = append(r.Remarks, "without --checkpoint, a truncated or entirely forged log is not detected")
 	}
-	return r
+	return r, v.checkSelection(selectable)
 }

@@ -51,7 +51,8 @@ func managesKeys(o *kms.Operation) bool {
 func runsCluster(o *kms.Operation) bool {
 	access := []*kms.Operation{kms.OpCreateAccount, kms.OpDisableAccount, kms.OpPutAuthMount, kms.OpDeleteAuthMount,
 		kms.OpAcceptOpenItems}
-	return o.Resource == kms.ResourceCluster && !slices.Contains(access, o) || o == kms.OpLookupEvents
+	isForDoctor := o == kms.OpLookupEvents || o == kms.OpListRoles
+	return (o.Resource == kms.ResourceCluster && !slices.Contains(access, o)) || isForDoctor
 }
 
 // Named returns the built-in policy with a name in any case, or nil.

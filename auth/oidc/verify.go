@@ -127,14 +127,15 @@ func parseUnverified(raw string) (*token, *Claims, error) {
 }
 
 // Explain returns what an anonymous caller may learn about why its token was refused. The text depends only on the
-// token and the clock, so it reveals nothing about providers or roles.
-func (v *Verifier) Explain(raw string) string {
+// token and the clock, so it reveals nothing about providers or roles. The token is usable if
+// another provider could accept it.
+func (v *Verifier) Explain(raw string) (text string, usable bool) {
 	_, c, err := parseUnverified(raw)
 	if err == nil {
 		err = c.checkTimes(v.now(), leeway)
 	}
 	if err != nil {
-		return err.Error()
+		return err.Error(), false
 	}
 	times := ""
 	if c.checkTimes(v.now(), 0) != nil { // The role may allow less than the default leeway.
@@ -142,7 +143,7 @@ func (v *Verifier) Explain(raw string) string {
 	}
 	return "The token is not accepted: " + times + "its issuer or audience is not trusted for this login, " +
 		"or its signature is wrong. The node's log has the reason. " +
-		"If the reason is the azp claim, see --any-azp in 'lockstep role update --help'."
+		"If the reason is the azp claim, see --any-azp in 'lockstep role update --help'.", true
 }
 
 // checkAudience requires an accepted aud. If the token has an azp claim, azp must be an accepted audience too. The

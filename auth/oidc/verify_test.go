@@ -122,14 +122,14 @@ func TestVerifyJobs(t *testing.T) {
 // key id but use another algorithm.
 func TestExplainKeepsThePhraseThatCommandsParse(t *testing.T) {
 	w := newWorld(t, oidctest.New(t, jose.ES256))
-	if got := w.verifier.Explain(w.Token(validClaims())); !strings.Contains(got, phrase.NotTrusted) {
+	if got, _ := w.verifier.Explain(w.Token(validClaims())); !strings.Contains(got, phrase.NotTrusted) {
 		t.Errorf("%q lacks %q", got, phrase.NotTrusted)
 	}
 }
 
 func TestRefusalsMentionAnyAZP(t *testing.T) {
 	w := newWorld(t, oidctest.New(t, jose.ES256))
-	if got := w.verifier.Explain(w.Token(with("azp", "billing"))); !strings.Contains(got, "--any-azp") {
+	if got, _ := w.verifier.Explain(w.Token(with("azp", "billing"))); !strings.Contains(got, "--any-azp") {
 		t.Errorf("the caller is told: %s", got)
 	}
 	c := &Claims{Audience: []string{audience}, AuthorizedParty: "billing"}

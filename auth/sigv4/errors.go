@@ -37,6 +37,15 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return e.Message }
 
+// RegionError wraps the Scope error of a signature for a region that is not served.
+type RegionError struct {
+	Region string
+	error
+}
+
+// Unwrap returns the *Error.
+func (e RegionError) Unwrap() error { return e.error }
+
 func errIncomplete(message string) *Error { return &Error{Incomplete, message} }
 
 func errDuplicateHeader(name string) *Error {
@@ -50,11 +59,11 @@ func errUnsignedHeader(name string) *Error {
 	return &Error{Unsigned, "'" + sanitize(name) + "' must be a 'SignedHeader' in the AWS Authorization."}
 }
 
-// MismatchMessage is the message of a Mismatch error.
-const MismatchMessage = "The request signature we calculated does not match the signature you provided. " +
+// mismatchMessage is the message of a Mismatch error.
+const mismatchMessage = "The request signature we calculated does not match the signature you provided. " +
 	"Check your AWS Secret Access Key and signing method. Consult the service documentation for details."
 
-func errMismatch() *Error { return &Error{Mismatch, MismatchMessage} }
+func errMismatch() *Error { return &Error{Mismatch, mismatchMessage} }
 
 // sanitize makes text from a request safe to quote in a message, by truncating it and replacing everything but
 // printable ASCII.

@@ -193,6 +193,9 @@ func (s *Signature) setCredential(credential string, rules *Rules) error {
 		wrong = append(wrong, "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from HTTP: '"+
 			sanitize(parts[1])+"' != '"+date+"', from '"+s.stamp+"'.")
 	}
+	if !slices.Contains(rules.Regions, parts[2]) {
+		return RegionError{parts[2], &Error{Scope, strings.Join(wrong, "")}}
+	}
 	if len(wrong) > 0 {
 		return &Error{Scope, strings.Join(wrong, "")}
 	}

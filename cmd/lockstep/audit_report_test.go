@@ -130,20 +130,6 @@ func TestAnAliasWinsOverASecret(t *testing.T) {
 	root.gets(0, "audit search --resource kv/orders", ":secret/kv/orders")
 }
 
-func TestReportAtAServerWithoutTheResourceFilter(t *testing.T) {
-	t.Parallel()
-	w, _ := st.NewestWorld(t, st.Options{})
-	h := handler(&node{}, w.Service)
-	alice := personAt(t, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		q.URL.RawQuery = strings.Replace(q.URL.RawQuery, "resource=", "unknown=", 1)
-		h.ServeHTTP(w, q)
-	}), w.Alice)
-	alice.does("key create --alias orders", "secret put kv/db a=b")
-	alice.reports("CreateKey change CreateAlias change", "orders")
-	alice.reports("CreateKey change", w.CreateKey(w.Alice))
-	alice.gets(1, "audit report kv/db", "Upgrade")
-}
-
 func TestReportSaysWhatItDoesNotKnow(t *testing.T) {
 	unknown := json.RawMessage(`{"eventID":"1","errorCode":"outcome_unknown","readOnly":false}`)
 	none := &kms.AuditCoverage{}
@@ -154,7 +140,7 @@ func TestReportSaysWhatItDoesNotKnow(t *testing.T) {
 	}{
 		{kms.LookupEventsAnswer{Coverage: none}, "Period: 2026-01-01T00:00:00Z to 2", `"complete":true`},
 		{kms.LookupEventsAnswer{}, "Incomplete: The server did not check", `"complete":false`},
-		{kms.LookupEventsAnswer{Coverage: none, SilentNodes: 1}, "Incomplete: 1 of the", `"complete":false`},
+		{kms.LookupEventsAnswer{Coverage: none, SilentNodes: 1}, "incomplete: 1 of the", `"complete":false`},
 		{kms.LookupEventsAnswer{Coverage: gap}, "a lacks records from before 1970-01-01T00:00:02Z", `"complete":false`},
 		{kms.LookupEventsAnswer{Events: []json.RawMessage{unknown}}, "outcome is unknown for 1 of",
 			`"calls":1,"refused":0,"outcome_unknown":1,"value_reads":0,"changes":0`},
@@ -163,10 +149,11 @@ func TestReportSaysWhatItDoesNotKnow(t *testing.T) {
 		p := person{t: t, env: serve(t, n)}
 		line := fmt.Sprintf("audit report %s --since 2026-01-01", testARN)
 		code, rows, summary := lockstep(t, p.env, "", strings.Fields(line)...)
-		if code != 0 || !strings.Contains(summary, c.table) || strings.Count(rows, "\n") != 1+len(c.page.Events) {
+		if code != c.page.SilentNodes || !strings.Contains(summary, c.table) ||
+			strings.Count(rows, "\n") != 1+len(c.page.Events) {
 			t.Errorf("exit status %d, want %q after the rows:\n%s%s", code, c.table, rows, summary)
 		}
-		if got := strings.Join(strings.Fields(p.does(line+" -o json")), ""); !strings.Contains(got, c.json) {
+		if got := strings.Join(strings.Fields(p.gets(code, line+" -o json", "")), ""); !strings.Contains(got, c.json) {
 			t.Errorf("%s lacks %s", got, c.json)
 		}
 	}
@@ -195,11 +182,15 @@ func TestRequireComplete(t *testing.T) {
 	check := func(line string, page kms.LookupEventsAnswer, why string) {
 		page.Events = []json.RawMessage{event, event}
 		fails := min(len(why), 1)
-		for flags, want := range map[string]int{"": 0, "--require-complete": fails,
+		byDefault := page.SilentNodes
+		if strings.HasPrefix(line, "show") { // It has found the record.
+			byDefault = 0
+		}
+		for flags, want := range map[string]int{"": byDefault, "--require-complete": fails,
 			"--require-complete -o json": fails} {
 			n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {&page}}}
 			code, out, said := lockstep(t, serve(t, n), "", strings.Fields("audit "+line+" "+flags)...)
-			if code != want || out == "" || want == 1 && !strings.Contains(said, "--require-complete: "+why) {
+			if code != want || out == "" || (want == 1 && !strings.Contains(said, "complete: "+why)) {
 				t.Errorf("%s %s: exit status %d, want %d: %s", line, flags, code, want, said)
 			}
 		}

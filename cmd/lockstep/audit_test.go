@@ -43,7 +43,7 @@ func TestAuditSearchPages(t *testing.T) {
 				args = append(args, "-o", "json")
 			}
 			code, stdout, stderr := lockstep(t, serve(t, n), "", args...)
-			if code != 0 || strings.Count(stdout, "event-1") != c.shown || len(n.calls) != c.called ||
+			if code != c.silent || strings.Count(stdout, "event-1") != c.shown || len(n.calls) != c.called ||
 				strings.Contains(stderr, "1 of the nodes did not respond") != (c.silent > 0) {
 				t.Errorf("%q of %v: %d, %d shown, %d calls, %q", args, c.sizes, code, strings.Count(stdout, "event-1"), len(n.calls), stderr)
 			}

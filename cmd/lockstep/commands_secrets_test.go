@@ -60,7 +60,7 @@ func TestSecretsAreRefusedForTheTrueReason(t *testing.T) {
 		{"kv/a", "", 1, "not JSON, at line 1;"},
 		{"kv/a", "{\n\"a\": \"hunter2\",\n}", 1, "not JSON, at line"},
 		{"kv/a", "{\n\"a\": \"hunter2\xe4\"}", 1, "not UTF-8 at line 2, but perhaps Latin-1"},
-		{"kv/a a=-", "hunter2\xe4", 1, "not UTF-8 at line 1"},
+		{"kv/a a=-", "hunter2\xe4", 1, "not UTF-8"},
 		{"kv/a a=-", "hunter2\x00", 1, "base64"},
 		{"kv/a a=-", "", 1, "the input is empty"},
 		{"kv/a a=hunter2\xe4", "", 1, "argument 1 after NAME is not UTF-8"},
@@ -83,7 +83,7 @@ func TestSecretsAreRefusedForTheTrueReason(t *testing.T) {
 
 func TestSecretFields(t *testing.T) {
 	env, file := serveService(t), filepath.Join(t.TempDir(), "ca.pem")
-	saveFile(t, file, "\ufeffone\r\ntwo\n")
+	saveFile(t, file, "one\r\ntwo\n")
 	outputOf(t, env, "pa\"ss<\n", "secret", "put", "kv/a", "url=a=b", "empty=", `at=\@ä`, "ca=@"+file, "password=-")
 	for field, want := range map[string]string{"url": "a=b", "empty": "", "at": "@ä", "ca": "one\r\ntwo\n",
 		"password": "pa\"ss<\n"} {

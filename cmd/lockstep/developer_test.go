@@ -10,11 +10,11 @@ import (
 func TestEnvFileReferences(t *testing.T) {
 	root := newRoot(t).piping("PASSWORD=hunter2\nURL=postgres://app:${PASSWORD}@db/app\nPASSWORD=hunter2\n")
 	for _, verb := range []string{"put", "patch"} {
-		_, _, said := lockstep(t, root.env, root.input, "secret", verb, "kv/a", "--env-file", "-")
-		if !strings.Contains(said, `["URL"]`) || !strings.Contains(said, "--expand") || strings.Contains(said, "PASS") {
+		code, _, said := lockstep(t, root.env, root.input, "secret", verb, "kv/a", "--env-file", "-")
+		if code != 1 || !strings.Contains(said, `["URL"]`) || !strings.Contains(said, "--expand") ||
+			strings.Contains(said, "PASS") {
 			t.Errorf("%s: %s", verb, said)
 		}
-		root.gets(0, "secret get kv/a --field URL", "app:${PASSWORD}@db")
 		root.does("secret " + verb + " kv/a --env-file - --expand")
 		root.gets(0, "secret get kv/a --field URL", "app:hunter2@db")
 		root.piping("A=${LOCKSTEP_ADDR}").gets(1, "secret "+verb+" kv/a --env-file - --expand", "no earlier line")

@@ -82,13 +82,13 @@ review after a failover, never change the exit status.`,
 	}
 	cmd.Flags().StringVar(&caller, "caller", "", "explain why the calls of this identity fail (name or request ID)")
 	cmd.Flags().BoolVar(&production, "production", false,
-		"also fail if a production checklist item is unmet, or a required check could not run")
+		"also fail if a production checklist item is unmet, or a check could not run")
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
 	cmd.Flags().StringVar(&configFile, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
 		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites", "ListOpenItems", "ListAccounts",
-		"GetClusterStatus", "ListApprovals", "DestructionStatus"))
+		"GetClusterStatus", "ListApprovals", "DestructionStatus", "ListAliases"))
 }
 
 // countProblems counts what was printed: the findings in JSON, and otherwise the causes.

@@ -52,8 +52,9 @@ func TestDoctorAndStatusGiveNoticeWithoutAToken(t *testing.T) {
 	n.forming = slices.Repeat([]sys.Health{{Name: "node-0", Initialized: true, CanServeCrypto: true, CanWrite: true,
 		Leader: true}}, 10)
 	n.answers = map[*kms.Operation]any{kms.OpGetClusterStatus: &kms.ClusterStatusAnswer{
-		Unchecked: []string{"node-2: disk growth: too early"},
-		Findings:  []kms.Finding{{Check: "space", Text: "node-1: nearly full"}}}}
+		Unchecked:       []string{"node-2: disk growth: too early"},
+		UncheckedTopics: map[string]string{"node-2: disk growth: too early": "disk_growth"},
+		Findings:        []kms.Finding{{Check: "space", Text: "node-1: nearly full"}}}}
 	env := serve(t, n)
 	for _, command := range []string{"status", "doctor"} {
 		code, out, _ := lockstep(t, env, "", command)

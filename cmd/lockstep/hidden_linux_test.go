@@ -181,7 +181,6 @@ func TestHintsNeedATerminal(t *testing.T) {
 	root.does("key create --alias alias/a", "key create --alias alias/b")
 	sealed := strings.TrimSpace(root.does("encrypt a --context k=v"))
 	for command, hint := range map[string]string{
-		"re-encrypt b " + sealed + " --source-context k=v":               "has no encryption context",
 		"re-encrypt b " + sealed + " --source-context k=v --context k=v": "",
 		"alias update alias/b alias/a":                                   "'lockstep key allow'",
 	} {

@@ -41,18 +41,6 @@ func TestAFailedDecryptionNamesTheKeyOfTheCiphertext(t *testing.T) {
 	}
 }
 
-func TestImportWarnsOfALineEndingOnlyIfTheKeyMayAcceptIt(t *testing.T) {
-	for spec, warns := range map[kms.KeySpec]bool{kms.HMAC256: true, kms.SymmetricDefault: false} {
-		n, _ := importer(t)
-		n.answers[kms.OpDescribeKey] = &kms.KeyAnswer{Key: kms.KeyMetadata{KeySpec: spec}}
-		const file = "correct horse, battery and staple\n"
-		code, _, stderr := lockstep(t, serve(t, n), file, "key", "import", "k", "--material", "-")
-		if code != 0 || strings.Contains(stderr, "Warning: all 34 bytes") != warns {
-			t.Errorf("%s: got %d %q, want success, and a warning: %t", spec, code, stderr, warns)
-		}
-	}
-}
-
 func TestPublicKeyAsJWK(t *testing.T) {
 	answer := &kms.GetPublicKeyAnswer{JWK: &kms.JWK{Kty: "OKP", Crv: "Ed25519", X: "eA"}}
 	env := serve(t, &node{answers: map[*kms.Operation]any{kms.OpGetPublicKey: answer}})

@@ -105,12 +105,9 @@ func TestFullAccountLeadsToItsLargestSecrets(t *testing.T) {
 	}
 }
 
-func TestSizesOfAllPagesAndOfOlderNodes(t *testing.T) {
+func TestSizesOfAllPages(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		switch query := q.URL.Query(); {
-		case query.Has("prefix"):
-			w.WriteHeader(http.StatusBadRequest)
-			fmt.Fprint(w, `{"error":{"code":"invalid_request","message":"There is no query parameter \"sizes\"."}}`)
 		case query.Has("marker"):
 			fmt.Fprint(w, `{"names":["kv/b"],"sizes_kib":{"kv/b":9}}`)
 		default:
@@ -123,5 +120,4 @@ func TestSizesOfAllPagesAndOfOlderNodes(t *testing.T) {
 	p.gets(0, "secret list --sizes", "9    kv/b\n2    kv/a\n")
 	p.gets(0, "secret list --sizes -o json", `"kv/a": 2`)
 	p.gets(2, "secret list --sizes --limit 1", "[sizes limit]")
-	p.gets(1, "secret list --sizes older/", "release 7")
 }

@@ -20,8 +20,9 @@ func TestRotationCommandsShowVersionsAndTheirUses(t *testing.T) {
 	reader.piping(old).does("decrypt")
 	root.gets(0, "key rotation list app", "user/reader")
 	root.sees("key rotation list app -o json", `"version_usage"`, `"last_decrypt"`, `"key_version": 2`)
-	if _, table, _ := lockstep(t, root.env, "", "key", "rotation", "list", "app"); strings.Count(table, "\n") != 2 {
-		t.Errorf("got %q, want only the heading and one rotation on standard output", table)
+	_, table, _ := lockstep(t, root.env, "", "key", "rotation", "list", "app")
+	if !strings.Contains(table, "DECRYPTED") {
+		t.Errorf("got %q, want the uses on standard output", table)
 	}
 
 	root.gets(1, "key rotation retire app", "may still protect stored data")

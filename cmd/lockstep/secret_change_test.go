@@ -26,7 +26,7 @@ func (p person) intercepted(before func(*http.Request)) string {
 func TestSecretEnvFiles(t *testing.T) {
 	root := newRoot(t)
 	root.piping("#OLD=c\nexport A=\"it's\\r\\n\"").does("secret put kv/a --env-file -")
-	root.piping("B=$A").does("secret patch kv/a --env-file -")
+	root.piping("B='$A'").does("secret patch kv/a --env-file -")
 	root.piping(root.does("secret get kv/a -o env")).does("secret put kv/b --env-file -")
 	root.piping("").gets(1, "secret put kv/b --env-file -", "nothing was written")
 	root.piping("A=1\nA=2").gets(1, "secret put kv/b --env-file -", "line 2")
@@ -68,7 +68,7 @@ func TestSecretPatchAndRollback(t *testing.T) {
 }
 
 func TestSecretWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
-	const newline, run, compose = "ends with a newline", "will refuse this secret", "Docker Compose"
+	const newline, run = "ends with a newline", "will refuse this secret"
 	root := newRoot(t)
 	root.does("secret put kv/a A=b")
 	var requests atomic.Int32
@@ -81,8 +81,6 @@ func TestSecretWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
 		{"--env-file -", "other-key=hunter2", run, `"other-key":"hunter2"`},
 		{"A=-", "hunter2\r\n", newline, `"hunter2\r\n"`},
 		{"A=-", "a\nb\n", "", `"a\nb\n"`},
-		{"--env-file -", "A=$$2b$$10$$hunter2", compose, `"$$2b$$10$$hunter2"`},
-		{"--env-file - --expand", "A=a$hunter2", compose, `"a$hunter2"`},
 		{"--env-file - --expand", "A=$2b$10$abc", "", `"$2b$10$abc"`},
 	} {
 		requests.Store(0)
@@ -98,7 +96,7 @@ func TestSecretWritesWarnOfWhatBreaksAnApplication(t *testing.T) {
 	}
 }
 
-func TestSecretPutWarnsOfAValueWithoutAField(t *testing.T) {
+func TestSecretPutRefusesAValueWithoutAField(t *testing.T) {
 	root := newRoot(t)
 	for argument, want := range map[string]bool{
 		"postgres://a:hunter2@db/app?sslmode=require":     true,
@@ -108,16 +106,15 @@ func TestSecretPutWarnsOfAValueWithoutAField(t *testing.T) {
 		"key=hunter2AAA==":                                false,
 		"hunter2" + strings.Repeat("A", 36) + "=":         true,
 		"A_LONG_NAME_OF_AN_EMPTY_VARIABLE=":               false,
+		"ApplicationInsightsConnectionString=":            false,
 		"empty=":                                          false,
 	} {
 		code, _, said := lockstep(t, root.env, "", "secret", "put", "kv/a", argument)
-		if code != 0 || strings.Contains(said, "without FIELD=") != want || strings.Contains(said, "hunter2") {
-			t.Errorf("%s: got status %d and %q; want 0, warning: %v, and no value", argument, code, said, want)
+		if (code == 2) != want || strings.Contains(said, "without FIELD=") != want ||
+			strings.Contains(said, "hunter2") {
+			t.Errorf("%s: got status %d and %q; want a refusal: %v, and no value", argument, code, said, want)
 		}
 	}
-
-	root.does("secret put kv/b user=a postgres://db?ssl=on", "secret patch kv/b url=b --remove postgres://db?ssl")
-	root.gets(0, "secret get kv/b", `{"url":"b","user":"a"}`)
 }
 
 func TestSecretGetIntoFile(t *testing.T) {

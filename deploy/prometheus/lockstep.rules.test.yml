@@ -206,6 +206,54 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 31m
         exp_samples: []
+  - name: LockstepNodeRestarting fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="restarting"}'
+        values: '1 stale _ 1 stale'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepNodeRestarting"}'
+            value: 1
+  - name: LockstepNodeRestarting is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_health_warning{job="lockstep",instance="a",code="restarting"}'
+        values: '0 stale _ 0 stale _ 0x10'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 8m
+        exp_samples: []
+  - name: LockstepKeyMaterialExpiring fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_material_expiry_timestamp_seconds{job="lockstep",instance="a",key_id="k"}'
+        values: '600000x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyMaterialExpiring"}'
+            value: 1
+  - name: LockstepKeyMaterialExpiring is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_material_expiry_timestamp_seconds{job="lockstep",instance="a",key_id="k"}'
+        values: '700000x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples: []
   - name: LockstepConfigInvalid fires
     interval: 1m
     input_series:
@@ -1330,7 +1378,7 @@ tests:
             exp_annotations:
               summary: "Key 1234abcd-12ab-34cd-56ef-1234567890ab is pending deletion but still in use"
               description: "An authorized request was refused within the last hour because the key is scheduled for deletion."
-              runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
+              runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. Ask the person who scheduled the deletion, because it may be an erasure that must go ahead. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
   # No key is named.
   - name: LockstepKeyPendingDeletionInUse fires
     interval: 15s
@@ -1353,7 +1401,7 @@ tests:
             exp_annotations:
               summary: "A key of lockstep is pending deletion but still in use"
               description: "An authorized request was refused within the last hour because the key is scheduled for deletion."
-              runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
+              runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. Ask the person who scheduled the deletion, because it may be an erasure that must go ahead. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
   - name: LockstepKeyPendingDeletionInUse is silent
     interval: 15s
     input_series:

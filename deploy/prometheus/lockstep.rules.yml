@@ -38,6 +38,14 @@ groups:
           summary: "{{ $labels.instance }} is sealed"
           description: "The node has been sealed for 5 minutes. It cannot serve requests."
           runbook: "Check whether the node restarted, and search the audit log for NodeSealed and Seal events. Then run 'lockstep operator unseal --cluster'."
+      - alert: LockstepNodeRestarting
+        # Such a node misses many scrapes.
+        expr: max_over_time(lockstep_health_warning{code="restarting"}[5m]) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} keeps restarting"
+          description: "Within an hour, the node has crashed or been killed at least 3 times, or has restarted at least 12 times."
+          runbook: "Find out what stops the node before you unseal it again. Read its log, the kernel's log for a lack of memory, and the events of systemd or Kubernetes."
       - alert: LockstepClusterEmpty
         expr: max by (job) (lockstep_initialized) == 0
         for: 30m
@@ -418,7 +426,14 @@ groups:
         annotations:
           summary: "{{ if $labels.key_id }}Key {{ $labels.key_id }}{{ else }}A key of {{ $labels.job }}{{ end }} is pending deletion but still in use"
           description: "An authorized request was refused within the last hour because the key is scheduled for deletion."
-          runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
+          runbook: "Run 'lockstep key last-usage KEY' and 'lockstep audit report KEY' to identify the callers. If the alert does not name a key, find it with 'lockstep audit search --error invalid_state'. Ask the person who scheduled the deletion, because it may be an erasure that must go ahead. To keep the key, run 'lockstep key cancel-deletion KEY' and then enable the key. Data encrypted with a deleted key cannot be recovered."
+      - alert: LockstepKeyMaterialExpiring
+        expr: min by (job, key_id) (lockstep_key_material_expiry_timestamp_seconds) - time() < 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The imported material of key {{ $labels.key_id }} expires within 7 days"
+          description: "The key stops working when its material expires."
+          runbook: "If the key is still needed, import the same material again with a later expiry or none: 'lockstep key import KEY --material FILE'."
   - name: lockstep-certificates
     rules:
       - alert: LockstepCertificateNotLoaded

@@ -4,9 +4,11 @@
 //
 //   - Unquoted: the rest of the line, without surrounding blanks and a trailing " # comment".
 //   - In single quotes: literal text, which may span lines.
-//   - In double quotes: the same, with the escapes \n, \r, \t, \\, \", \$ and \`.
+//   - In double quotes: the same, with the escapes \n, \r\n, \\, \", \$ and \`.
 //
-// References such as ${NAME} stay text, unless the caller asks to expand them.
+// The format has no standard. A value is refused if the shell, Docker Compose and the dotenv libraries of Python and
+// Node.js disagree about it, and the file does not show which of them it was written for. References such as ${NAME}
+// are resolved on request, and refused otherwise.
 //
 // No library fits. joho/godotenv always expands variables and quotes values in its errors. hashicorp/go-envparse has no
 // multi-line values and cuts an unquoted password at "#". Both accept duplicates silently. mvdan.cc/sh parses shell
@@ -14,10 +16,12 @@
 package envfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/internal/jsoncheck"
@@ -43,7 +47,7 @@ var (
 		`GROUPS|HISTCMD|LINENO|MAILCHECK|OPTIND|PIPESTATUS|PPID|S?RANDOM|SECONDS|SHLVL)$`)
 
 	// Empty quotes keep Parse from taking part of a value for a Windows line end or a byte order mark.
-	quoter = strings.NewReplacer(`'`, `'\''`, "\r", "\r'\"\"'", "\uFEFF", "'\"\"'\uFEFF")
+	quoter = strings.NewReplacer(`'`, `'\''`, `\\`, `'"\\\\"'`, "\r", "\r'\"\"'", "\uFEFF", "'\"\"'\uFEFF")
 )
 
 // Format returns the fields of a secret as a file that a POSIX shell and Parse read back exactly. It refuses what
@@ -64,55 +68,72 @@ func Format(jsonObject []byte) ([]byte, error) {
 	return file, nil
 }
 
-// File is the content of a .env file.
-type File struct {
-	Fields map[string]string
-	// Unexpanded names the fields that seem to refer to a variable, and hold the reference as text.
-	Unexpanded []string
-	// UnlikeCompose names the other fields in which Docker Compose would read a dollar sign differently.
-	UnlikeCompose []string
+// Options say how to read a file.
+type Options struct {
+	Expand bool                   // resolve references to earlier lines
+	Only   func(name string) bool // if set, other fields are left out, and their values are not checked
+}
+
+// ValueError refuses the values of well-formed lines, all for the same reason.
+type ValueError struct {
+	Fields []string // not in the message, because the names are part of the secret
+	lines  []string
+	reason error
+}
+
+func (e *ValueError) Error() string {
+	const most = 20
+	message := "line " + e.lines[0] + " " + e.reason.Error()
+	if others := e.lines[1:min(most, len(e.lines))]; len(others) > 0 {
+		message += ". The same goes for line " + strings.Join(others, ", ")
+	}
+	return message
 }
 
 // Parse returns the fields of a .env file. Its errors name a line but quote nothing, since any text may be a secret.
-func Parse(file []byte) (map[string]string, error) {
-	f, err := Read(file, false)
-	return f.Fields, err
-}
-
-// Read is like Parse. With expand, it resolves references to earlier lines, and its errors may also name a field.
-func Read(file []byte, expand bool) (File, error) {
+func Parse(file []byte, o Options) (map[string]string, error) {
 	entries, err := parseEntries(file)
 	if err != nil {
-		return File{}, err
+		return nil, err
 	}
-	x := expansion{earlier: map[string]string{}, lines: map[string]int{}, room: maxBytes}
+	if o.Only != nil {
+		entries = slices.DeleteFunc(entries, func(e entry) bool { return !o.Only(e.Name) })
+	}
+	x := expansion{enabled: o.Expand, earlier: map[string]string{}, lines: map[string]int{}, room: maxBytes}
 	for _, e := range slices.Backward(entries) {
 		x.lines[e.Name] = e.line
 	}
-	f := File{Fields: x.earlier}
+
+	var refused ValueError
 	for _, e := range entries {
-		value, isText := e.Value, x.hasReference(e)
-		if expand {
-			if value, isText, err = x.expand(e); err != nil {
-				return File{}, fmt.Errorf("the field %.100q in line %d %w", e.Name, e.line, err)
-			}
+		value, err := x.value(e)
+		refused.reason = cmp.Or(refused.reason, err)
+		if err != nil && errors.Is(err, refused.reason) {
+			refused.Fields = append(refused.Fields, e.Name)
+			refused.lines = append(refused.lines, strconv.Itoa(e.line))
 		}
-		if first, repeated := x.earlier[e.Name]; repeated && first != value {
-			return File{}, fmt.Errorf("line %d repeats the name in line %d with another value: remove one of them",
+		if first, repeated := x.earlier[e.Name]; repeated && first != value && refused.reason == nil {
+			return nil, fmt.Errorf("line %d repeats the name in line %d with another value: remove one of them",
 				e.line, x.lines[e.Name])
 		}
 		x.earlier[e.Name] = value
-
-		list := &f.UnlikeCompose
-		if isText {
-			list = &f.Unexpanded
-		}
-		if x.differsInCompose(e, expand) && !slices.Contains(*list, e.Name) {
-			*list = append(*list, e.Name)
-		}
 	}
-	return f, nil
+	if refused.reason != nil {
+		return nil, &refused
+	}
+	return x.earlier, nil
 }
+
+var (
+	errTwoBackslashes = errors.New(`has \\ in single quotes, which python-dotenv reads as one backslash and the ` +
+		`shell as two: use double quotes, and write \\ for each backslash`)
+	errEscapedQuote = errors.New(`has \' in single quotes, which may or may not end the value: use double quotes, ` +
+		`as in "it's"`)
+	errControlEscape = errors.New(`has \t or \r in double quotes, which only some programs read as a control ` +
+		`character: write \\ for a backslash, or type the character itself`)
+	errShellEscape = errors.New("exports a backslash outside quotes, which the shell drops and other programs keep: " +
+		"put the intended text in single quotes")
+)
 
 // entry is one assignment.
 type entry struct {
@@ -121,6 +142,7 @@ type entry struct {
 	quoted  bool
 	literal map[int]bool // the positions in Value of each $ that is single-quoted, or escaped in double quotes
 	closes  []int        // the positions in Value at which a quote closes
+	unclear error        // why the common readers would disagree about Value
 }
 
 func parseEntries(file []byte) (entries []entry, err error) {
@@ -187,8 +209,12 @@ func cutEntry(s string) (v entry, rest string, err error) {
 		v.Value, rest, err = cutQuoted(s[len(line)-len(start):], &v)
 	default:
 		v.Value, err = unquoted(value)
-		if v.Name != strings.TrimSpace(name) && nextAssignment.MatchString(v.Value) {
+		isExported := v.Name != strings.TrimSpace(name)
+		if isExported && nextAssignment.MatchString(v.Value) {
 			err = errors.New("exports several variables: put each on its own line, or quote the value")
+		}
+		if isExported && strings.Contains(v.Value, `\`) {
+			v.unclear = errShellEscape
 		}
 	}
 	return v, rest, err
@@ -216,7 +242,7 @@ func unquoted(value string) (string, error) {
 }
 
 // cutQuoted reads a quoted value and the rest of its last line. As in a shell, adjacent parts are joined. It notes
-// in e where the quotes were.
+// in e where the quotes were, and any backslash that is unclear.
 func cutQuoted(s string, e *entry) (value, rest string, err error) {
 	var b strings.Builder
 	var open byte
@@ -231,6 +257,9 @@ func cutQuoted(s string, e *entry) (value, rest string, err error) {
 			if s[i] == '$' {
 				e.literal[b.Len()] = true
 			}
+			if s[i] == 't' || (s[i] == 'r' && !strings.HasPrefix(s[i:], `r\n`)) { // as in "C:\temp"
+				e.unclear = errControlEscape
+			}
 			b.WriteByte("\n\r\t\\\"$`"[n])
 		case open != 0 && c == open:
 			open, e.closes = 0, append(e.closes, b.Len())
@@ -241,6 +270,9 @@ func cutQuoted(s string, e *entry) (value, rest string, err error) {
 			if c == '$' && open == '\'' {
 				e.literal[b.Len()] = true
 			}
+			if strings.HasPrefix(s[i:], `\\`) {
+				e.unclear = errTwoBackslashes
+			}
 			b.WriteByte(c)
 		case c == '"' || c == '\'':
 			open = c
@@ -249,7 +281,9 @@ func cutQuoted(s string, e *entry) (value, rest string, err error) {
 			b.WriteByte('\'')
 		default:
 			tail, rest := cutLine(s[i:])
-			if c == '#' || !isBlankOrComment(tail) {
+			if strings.HasSuffix(s[:i], `\'`) && strings.Contains(tail, "'") {
+				e.unclear = errEscapedQuote
+			} else if c == '#' || !isBlankOrComment(tail) {
 				return "", "", errors.New("has text after the closing quote: quote the whole value")
 			}
 			return b.String(), rest, nil

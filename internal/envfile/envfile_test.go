@@ -18,10 +18,10 @@ func TestParse(t *testing.T) {
 		"\xff\xfeA\x00=\x00b\x00":                       "b",
 
 		"A=": "", "A= # c": "", "A=b # c": "b", "A=#b#c": "#b#c", "A=YQ==": "YQ==", "#c\rA='1\r2'\r": "1\n2",
-		`A=it's $B & C:\new`: `it's $B & C:\new`, `A="${B}\n\"\\\$"`: "${B}\n\"\\$", `A='\n'"'"`: `\n'`,
+		`A=it's $5 & C:\new`: `it's $5 & C:\new`, `A="\${B}\n\"\\\$"`: "${B}\n\"\\$", `A='\n'"'"`: `\n'`,
 		"A='1\r\n#2\r\nB=3'": "1\n#2\nB=3",
 	} {
-		if got, err := Parse([]byte(file)); !maps.Equal(got, map[string]string{"A": want}) {
+		if got, err := Parse([]byte(file), Options{}); !maps.Equal(got, map[string]string{"A": want}) {
 			t.Errorf("%q: %q, %v", file, got, err)
 		}
 	}
@@ -31,7 +31,7 @@ func TestParseNamesOnlyTheLine(t *testing.T) {
 	for _, line := range []string{"hunter2", "=hunter2", "Z=hunter2", "A='hunter2", "A=\"hunter2\nB=\"c\"",
 		`A="hunter2\d"`, "A='hunter2''s'", "A=hunter2 #1", "A='hunter2'#1", "A=“hunter2”", "hunter2ABCD=",
 		"hunter2ABC==", "set A=hunter2", "a: hunter2=b", "A=hunter2\xe4", `A="hunter2\`} {
-		_, err := Parse([]byte("Z='1\n2'\n" + line))
+		_, err := Parse([]byte("Z='1\n2'\n"+line), Options{})
 		if said := fmt.Sprint(err); !strings.Contains(said, "line 3") || strings.Contains(said, "hunter2") {
 			t.Errorf("%q: %v", line, err)
 		}
@@ -44,7 +44,7 @@ func TestParseIsBounded(t *testing.T) {
 		many = fmt.Appendf(many, "A%d=b\n", i)
 	}
 	for _, file := range [][]byte{many, []byte(strings.Repeat("#", maxBytes+1))} {
-		if _, err := Parse(file); err == nil {
+		if _, err := Parse(file, Options{}); err == nil {
 			t.Errorf("%.10q is accepted", file)
 		}
 	}
@@ -65,7 +65,7 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-const awkward = "'' \"$HOME\" `a` \\\n\r\n\uFEFF\r\r'\x01\x7f # ! ä\\'\n\r"
+const awkward = "'' \"$HOME\" `a` \\\n\r\n\uFEFF\r\r'\x01\x7f # ! ä\\'\\\\\\\\\\'\n\r"
 
 func TestShellsReadFormat(t *testing.T) {
 	object, _ := json.Marshal(map[string]string{"A": awkward})
@@ -84,15 +84,15 @@ func FuzzParse(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		_, _ = Read([]byte(s), true)
+		_, _ = Parse([]byte(s), Options{Expand: true})
 		if !utf8.ValidString(s) || strings.Contains(s, "\x00") || len(s) > maxBytes/16 {
 			return
 		}
 		want := map[string]string{"A": s, "B": s}
 		object, _ := json.Marshal(want)
 		file, _ := Format(object)
-		got, err := Read(file, true)
-		if !maps.Equal(got.Fields, want) || got.Unexpanded != nil || got.UnlikeCompose != nil {
+		got, err := Parse(file, Options{Expand: true})
+		if !maps.Equal(got, want) {
 			t.Errorf("%q: %q, %v", file, got, err)
 		}
 	})
@@ -100,7 +100,7 @@ func FuzzParse(f *testing.F) {
 
 func TestOtherDialectsAreRefused(t *testing.T) {
 	for _, line := range []string{"JBSWY3DPEE======", "A=`b`", "export A=1 B=2", "OPTS=-Da=1 \\\n-Db=2"} {
-		if _, err := Parse([]byte("OK=1\n" + line)); err == nil || !strings.HasPrefix(err.Error(), "line 2 ") {
+		if _, err := Parse([]byte("OK=1\n"+line), Options{}); err == nil || !strings.HasPrefix(err.Error(), "line 2 ") {
 			t.Errorf("%q: %v", line, err)
 		}
 	}

@@ -69,3 +69,23 @@ func List(names []string) string {
 	}
 	return fmt.Sprintf("%.200q", names)
 }
+
+// CheckNotResponse refuses a value that is the whole response to a read, instead of the fields in it.
+func CheckNotResponse(value []byte) error {
+	top := FieldsOf(value)
+	defer top.Wipe()
+	hasAll := func(f Fields, names ...string) bool {
+		return !slices.ContainsFunc(names, func(name string) bool { return f[name] == nil })
+	}
+
+	const refusal = "the value is the whole output of %s, not the fields of the secret: use the output of %s"
+	switch {
+	case hasAll(top, "value", "version") && hasAll(FieldsOf(top["version"]), "version", "key_id"):
+		return fmt.Errorf(refusal, "'lockstep secret get -o json'", "that command without -o json")
+	case hasAll(top, "request_id", "lease_id", "renewable", "data"):
+		return fmt.Errorf(refusal, "'vault kv get -format=json'", "'jq .data.data' on it, or of 'jq .data' for KV 1")
+	case len(top) == 2 && hasAll(top, "data") && hasAll(FieldsOf(top["metadata"]), "created_time", "destroyed"):
+		return fmt.Errorf(refusal, "a read from KV 2", "'jq .data' on it")
+	}
+	return nil
+}

@@ -65,11 +65,14 @@ func (l *Limit) Threshold() float64 {
 	return 0.9
 }
 
-// Warning returns the text of the node warning. It names no holder, because anyone may read it. The CLI
-// compares this text with the node's, so it must not change between releases.
+// Warning returns the text of the node warning. It names no holder, because anyone may read it. Commands of
+// release 9 compare this text with their own.
 func (l *Limit) Warning() string {
 	return "the limit on " + l.Items + " per " + l.Per + " is reached or nearly reached"
 }
+
+// RecoveryMemory stands for a limit's name in the warning that a node lacks the memory for a recovery.
+const RecoveryMemory = "recovery_memory"
 
 // Use is how much of a limit one holder uses.
 type Use struct {

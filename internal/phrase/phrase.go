@@ -1,12 +1,6 @@
-// Package phrase holds the parts of a node's messages that programs parse. Released commands look for these exact
-// words, and released nodes send them, so they never change. Give a new distinction a code or a field, not a phrase.
+// Package phrase holds the parts of a node's messages that the commands and clients of release 9 look for, so nodes
+// must keep sending them. This release decides by codes, reasons and fields.
 package phrase
-
-import (
-	"strings"
-
-	"github.com/lockstep-kms/lockstep/kms"
-)
 
 // Parts of error messages.
 const (
@@ -14,8 +8,7 @@ const (
 	NoSimilarRoute   = " GET" // follows NoRoute and a period, unless the path is a misspelling of a route
 	UnknownMember    = "unknown member"
 	UnknownParameter = "no query parameter"
-	NotTrusted       = "not trusted"            // auth/oidc and api/client may not import this, and have copies
-	PathInUse        = "path is already in use" // Vault's wording, for its clients
+	NotTrusted       = "not trusted" // auth/oidc may not import this, and has a copy
 )
 
 // RecoveryMemory begins the limit_reminder about memory.
@@ -25,7 +18,7 @@ const RecoveryMemory = "the data has outgrown the memory for a recovery"
 const RenewCertificate = "renew the certificate, even if it has expired, and replace the file: " +
 	"'lockstep cert renew FILE --ca DIR'"
 
-// Parts of health warnings, which had no codes before release 5. The first four must begin their warning.
+// Parts of health warnings.
 const (
 	CutOff              = "this node is cut off"
 	MemoryLow           = "this node is short of memory"
@@ -47,16 +40,3 @@ const (
 	DeletedVersion  = "deleted version"
 	Undo            = ". To undo"
 )
-
-// IsOlderNode reports whether a node refused a request because its release lacks the route, a field or a query
-// parameter. The message must also contain detail, such as the field's name, which may be empty.
-func IsOlderNode(err error, detail string) bool {
-	says := func(s string) bool { return strings.Contains(err.Error(), s) }
-	switch kms.CodeOf(err) {
-	case kms.CodeNotFound:
-		return says(NoRoute) && says(detail)
-	case kms.CodeInvalidRequest:
-		return (says(UnknownMember) || says(UnknownParameter)) && says(detail)
-	}
-	return false
-}

@@ -78,8 +78,38 @@ func Number(share string) int {
 var start = regexp.MustCompile(`(?i)` + strings.Join(strings.Split(Prefix, ""), `[\s\pZ\p{Pd}]*`) +
 	`|[l1i][o0]ckstep1|[l1i]ockstep[li]`)
 
-// annotations matches comments, and the labels that commands and people put before shares.
-var annotations = regexp.MustCompile(`(?m)(^|\s)(#[^\r\n]*|SHARE \d+\b:?)|^[ \t>]*[Ss]hare \d\d?( of \d+)?\b:?`)
+var (
+	// annotations matches comments, and the labels that commands and people put before shares.
+	annotations = regexp.MustCompile(`(?m)(^|\s)(#[^\r\n]*|SHARE +#?\d+\b:?)|^[ \t>]*[Ss]hare #? ?\d\d?( of \d+)?\b:?`)
+	numbered    = regexp.MustCompile(`^\s*# ?\d\d?\b`)
+)
+
+// blankAnnotations replaces each annotation with as many blanks. "#2" is no comment if a share follows it.
+func blankAnnotations(text string) string {
+	return annotations.ReplaceAllStringFunc(text, func(note string) string {
+		end := len(note)
+		if at := start.FindStringIndex(note); at != nil && numbered.MatchString(note) {
+			end = at[0]
+		}
+		return strings.Repeat(" ", end) + note[end:]
+	})
+}
+
+// HasCommentedShare reports whether Split skips part of a share because it is in a comment.
+func HasCommentedShare(text string) bool {
+	blanked := blankAnnotations(text)
+	return slices.ContainsFunc(annotations.FindAllStringIndex(text, -1), func(at []int) bool {
+		return strings.TrimSpace(blanked[at[0]:at[1]]) == "" && hasShareText(text[at[0]:at[1]])
+	})
+}
+
+// shareText matches more characters of the alphabet in a row than a word or a key in mixed case has.
+var shareText = regexp.MustCompile(`[` + alphabet + `]{20,}|(?i:` + Prefix + `[` + alphabet + `]{10,})`)
+
+func hasShareText(text string) bool {
+	isNotHex := func(run string) bool { return strings.Trim(run, "0123456789abcdef") != "" }
+	return slices.ContainsFunc(shareText.FindAllString(text, -1), isNotHex)
+}
 
 // maxWords limits the result of Split, in case it is given a large file that holds no shares.
 const maxWords = 1024
@@ -99,7 +129,7 @@ func Split(text string) (distinct []string) {
 }
 
 func words(text string) (all []string) {
-	text = start.ReplaceAllStringFunc(annotations.ReplaceAllString(text, " "), func(prefix string) string {
+	text = start.ReplaceAllStringFunc(blankAnnotations(text), func(prefix string) string {
 		return " " + Compact(prefix)
 	})
 	for word := range strings.FieldsFuncSeq(text, isSeparator) {
@@ -133,14 +163,15 @@ func Resembles(text string) bool {
 	return (begins(text) || len(rest) > Length/2) && 10*others < len(rest)
 }
 
-// IsGarbled reports whether a long text begins like a share, but has too many wrong characters to resemble one.
-func IsGarbled(text string) bool { return begins(text) && len(text) > Length/2 && !Resembles(text) }
+// MayBeShare reports whether a word is likely meant as a share, however damaged it is.
+func MayBeShare(word string) bool {
+	return Resembles(word) || hasShareText(word) || (begins(word) && len(word) > len(Prefix))
+}
 
 // Cut splits a text after the line that ends its last share, if it has one. If that share is too short, Cut returns it
 // separately as begun, with the number of characters that it lacks.
 func Cut(text string) (shares, begun, rest string, lacks int) {
-	blank := func(note string) string { return strings.Repeat(" ", len(note)) }
-	found := start.FindAllStringIndex(annotations.ReplaceAllStringFunc(text, blank), -1)
+	found := start.FindAllStringIndex(blankAnnotations(text), -1)
 	if found == nil && !Resembles(text) {
 		return text, "", "", 0
 	} else if found == nil {
@@ -151,7 +182,7 @@ func Cut(text string) (shares, begun, rest string, lacks int) {
 	end, lacks := last, Length
 	for line := range strings.Lines(text[last:]) {
 		end += len(line)
-		if lacks -= utf8.RuneCountInString(Compact(annotations.ReplaceAllString(line, ""))); lacks <= 0 {
+		if lacks -= utf8.RuneCountInString(Compact(blankAnnotations(line))); lacks <= 0 {
 			return text[:end], "", text[end:], 0
 		}
 	}

@@ -26,6 +26,8 @@ func TestSplitJoinsLayouts(t *testing.T) {
 		"capitals":    func(s string) string { return strings.ToUpper(s) },
 		"capitalized": func(s string) string { return "L" + s[1:] },
 		"quoted mail": func(s string) string { return "> " + every("60", "=\n> ", s) + "\n>\n" },
+		"numbered":    func(s string) string { return "Share #2: " + s + "\n#3 is with Ann\n" },
+		"listed":      func(s string) string { return "#2 (Bob) " + s + "\n" },
 		"labelled":    func(s string) string { return "Share 2 of 5: " + every("60", "\n", s) + " # in the safe\n" },
 	} {
 		if got := Split(layout(one) + layout(two) + layout(one)); !slices.Equal(got, []string{one, two}) {

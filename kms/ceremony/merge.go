@@ -71,5 +71,15 @@ type (
 		What string `json:"what"` // the kind of object, such as "key" or "secret"
 		Name string `json:"name"` // the object's ID, name or ARN
 		How  string `json:"how"`  // the effect of the restore or merge on the object
+		// Code is "pending_deletion" for a key that is complete but is to be deleted, and "disabled" for one that is
+		// recovered in that state.
+		Code string `json:"code,omitempty"`
+		Undo string `json:"undo,omitempty"` // the end of How, if that says how to undo the effect
 	}
+)
+
+// The values of Difference.Code.
+const (
+	DifferencePendingDeletion = "pending_deletion"
+	DifferenceDisabled        = "disabled"
 )

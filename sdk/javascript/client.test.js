@@ -88,6 +88,17 @@ test("secrets", async () => {
   assert.doesNotMatch(inspect(first), /password|Buffer/);
 });
 
+test("numbers keep their digits", async () => {
+  const name = "kv/javascript/numbers";
+  const value = '{"id":1098765432109876543,"rate":[0.1234567890123456789012,1e400,1e21],"plain":-0.5,"text":"\\"1"}';
+  await client.putSecret(name, Buffer.from(value));
+  const { fields } = await client.getSecret(name);
+  assert.deepEqual([fields.id, fields.plain, fields.text], [1098765432109876543n, -0.5, '"1']);
+  assert.equal(`${fields.rate[0]}`, "0.1234567890123456789012");
+  await client.putSecret(name, { ...fields });
+  assert.equal((await client.getSecret(name)).value.toString(), value);
+});
+
 test("an oversized write is refused", async () => {
   await assert.rejects(client.putSecret("kv/javascript/large", { a: "a".repeat(20 << 20) }), { code: "too_large" });
 });

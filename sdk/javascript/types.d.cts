@@ -66,6 +66,7 @@ export interface PublicKey {
 export interface Secret {
   /** The JSON text of the fields. */
   value: Buffer;
+  /** An integer beyond 2^53 is a BigInt. A longer decimal than a number holds is a Number object with all digits. */
   fields: Record<string, any>;
   version: number;
 }

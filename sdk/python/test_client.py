@@ -79,6 +79,14 @@ class Methods(Case):
                    signature_format="raw")
         self.assertEqual(client.get_public_key("alias/sign").jwk["crv"], "P-256")
 
+    def test_numbers_keep_their_digits(self):
+        value = b'{"id": 1098765432109876543, "rate": [0.1234567890123456789012, 1E+400], "plain": 0.5}'
+        client.put_secret("kv/python/numbers", value)
+        fields = client.get_secret("kv/python/numbers").fields
+        self.assertIs(type(fields["plain"]), float)
+        client.put_secret("kv/python/numbers", fields)
+        self.assertEqual(client.get_secret("kv/python/numbers").value, value)
+
     def test_secrets(self):
         name = "kv/python/a+b@c"
         self.assertEqual(client.put_secret(name, {"password": "häßlich"}, cas=0), 1)

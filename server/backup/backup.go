@@ -385,17 +385,17 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 	defer pin.Unpin()
 	then, now, list := from.catalog.View(), pin.View(), sha256.New()
 	revive := func(d ceremony.Difference) {
-		fmt.Fprintf(list, "back %q\n", d)
+		fmt.Fprintf(list, "back {%q %q %q}\n", d.What, d.Name, d.How)
 		if len(answer.Revived) == maxListedDifferences {
 			answer.Others++
 		} else {
-			answer.Revived = append(answer.Revived, ceremony.Revived(d))
+			answer.Revived = append(answer.Revived, ceremony.Revived{What: d.What, Name: d.Name, How: d.How})
 		}
 	}
 	findRevived(then, now, revive)
 	endedTokens := compareTokens(then, now, from.keepTokens, k.Clock(), revive)
 	findLost(then, now, func(d ceremony.Difference) {
-		fmt.Fprintf(list, "lost %q\n", d)
+		fmt.Fprintf(list, "lost {%q %q %q}\n", d.What, d.Name, d.How)
 		if len(answer.Lost) == maxListedDifferences {
 			answer.OthersLost++
 		} else {

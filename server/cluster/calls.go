@@ -54,6 +54,8 @@ type pollRequest struct {
 	SiteBound bool          `cbor:"9,keyasint,omitempty"`  // Bound is that of a site, and says nothing of other nodes
 	Lag       time.Duration `cbor:"10,keyasint,omitempty"` // see Node.lag
 	Began     uint64        `cbor:"11,keyasint,omitempty"` // see fsm.View.Began; 0 before release 4
+
+	LowOnSpace bool `cbor:"12,keyasint,omitempty"` // see Member
 }
 
 type pollAnswer struct {

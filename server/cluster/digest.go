@@ -83,7 +83,7 @@ func (n *Node) statusReport() pollRequest {
 	v := n.fsm.View()
 	q := pollRequest{
 		Bound: bound.Milliseconds(), Sealed: bound == 0, Applied: v.Index(),
-		Trouble: n.unhealthyReason(), Quarantined: n.whyQuarantined() != "",
+		Trouble: n.unhealthyReason(), LowOnSpace: n.isLowOnSpace(), Quarantined: n.whyQuarantined() != "",
 		SiteBound: bound > common, Lag: n.lag(), Began: v.Began(),
 	}
 	if n.leaseReturned.Load() {

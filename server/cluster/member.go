@@ -25,4 +25,7 @@ type Member struct {
 
 	// LeaseLeft is how long it can serve without contact. It is nil unless a leader of release 9 or later reported it.
 	LeaseLeft *time.Duration `cbor:"19,keyasint,omitempty"`
+
+	LowOnSpace bool `cbor:"20,keyasint,omitempty"` // its Trouble is a lack of disk space
+	Silent     bool `cbor:"21,keyasint,omitempty"` // its Trouble is that it has not polled lately
 }

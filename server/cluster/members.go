@@ -102,15 +102,16 @@ func (n *Node) membersSeen(g *leadership) []Member {
 		switch {
 		case m.ID == n.nodeID:
 			m.Sealed, m.Trouble, m.Applied = n.cfg.Opened.Sealed(), n.unhealthyReason(), n.fsm.View().Index()
-			m.Healthy = m.Trouble == ""
+			m.Healthy, m.LowOnSpace = m.Trouble == "", n.isLowOnSpace()
 		case g != nil:
 			m.Trouble, m.Away = "it is not responding", m.Site != "" && n.missesHeartbeats(g, m.ID)
-			m.Unreachable = n.isUnreachable(g, m.ID)
+			m.Silent, m.Unreachable = true, n.isUnreachable(g, m.ID)
 			g.mu.Lock()
 			if c := g.members[m.ID]; c != nil {
 				m.Sealed, m.Applied = c.report.Sealed, c.report.Applied
 				if now-c.lastPollAt <= n.timing.Contact {
 					m.Healthy, m.Trouble = c.report.Trouble == "", c.report.Trouble
+					m.Silent, m.LowOnSpace = false, c.report.LowOnSpace
 				}
 			}
 			g.mu.Unlock()

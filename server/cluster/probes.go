@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/internal/tick"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // A cluster can run for months on connections that it could not open again, and followers hardly talk to each other
@@ -24,6 +26,8 @@ type Reach struct {
 	Name    string
 	Addr    string // the address that failed
 	Failure string // "" unless connections have failed for a while
+
+	AnsweredBy string // the node at Addr, if it is another
 }
 
 // probed is the result of the last probe of a member.
@@ -104,6 +108,9 @@ func (n *Node) probe(name string, before probed) probed {
 
 		if p.Failure == "" { // The first address is the most recent.
 			p.Addr, p.Failure = addr, err.Error()
+			if e, ok := errors.AsType[*transport.ProbeError](err); ok {
+				p.AnsweredBy = e.AnsweredBy
+			}
 		}
 	}
 

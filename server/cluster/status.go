@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -128,6 +129,11 @@ func (n *Node) statusReason(s Status) string {
 		return "this node's clock differs from the other nodes' clocks by " + s.ClockOffset.Round(time.Second).String()
 	}
 	return ""
+}
+
+func (n *Node) isLowOnSpace() bool {
+	err := n.raft.Trouble()
+	return errors.Is(err, storage.ErrDiskLow) || errors.Is(err, storage.ErrDiskFull)
 }
 
 // diskTrouble returns the reason why the log cannot be written, or "".

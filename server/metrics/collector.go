@@ -393,6 +393,11 @@ var workMetrics = []metricDef{
 		each(dueWork, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
 	gauge("scheduler_overdue_seconds", "How long the oldest scheduled work has been due; 0 when no work is due.",
 		each(dueWork, func(d Due) float64 { return d.Oldest.Seconds() }, dueLabels), "event"),
+	gauge("key_material_expiry_timestamp_seconds",
+		"Time at which the imported material of a key expires. Exported for the first 100 keys whose material "+
+			"expires within 30 days; omitted while this node is sealed.",
+		each(func(s *State) []Expiry { return s.Expiries }, func(e Expiry) float64 { return float64(e.At.Unix()) },
+			func(e Expiry) []string { return []string{e.Key} }), "key_id"),
 	gauge("account_used_ratio", "Fraction of a storage limit that an account uses; omitted below 0.5.",
 		each(func(s *State) []AccountUse { return s.Accounts }, func(a AccountUse) float64 { return a.Share },
 			func(a AccountUse) []string { return []string{a.Account, a.Limit} }), "account", "limit"),

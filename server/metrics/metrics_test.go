@@ -182,7 +182,8 @@ func TestUnknownIsLeftOut(t *testing.T) {
 func TestTable(t *testing.T) {
 	now := time.Now()
 	s := State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
-		Peers: []Peer{{"b", true}}, Warnings: []Warning{{"tls_reload", true}},
+		Expiries: []Expiry{{"k", time.Unix(1, 0)}},
+		Peers:    []Peer{{"b", true}}, Warnings: []Warning{{"tls_reload", true}},
 		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now.Add(-time.Minute),
 			Anchor: now.Add(time.Minute)},
 		Site: "a", Sites: []kms.Site{{Name: "a"}}, Accounts: []AccountUse{{"1", "a", 1}},

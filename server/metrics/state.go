@@ -48,6 +48,7 @@ type State struct {
 
 	Queues    []Queue
 	Scheduler []Due
+	Expiries  []Expiry // earliest first
 	Keys      []KeyCount
 	Accounts  []AccountUse
 	Limits    []limits.Use
@@ -207,4 +208,10 @@ type Warning struct {
 type Peer struct {
 	Name      string
 	Reachable bool
+}
+
+// Expiry says when the imported material of a key expires.
+type Expiry struct {
+	Key string
+	At  time.Time
 }

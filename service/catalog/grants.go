@@ -117,6 +117,27 @@ func (v *View) DueExcept(before int64, limit int, skip func(*Key) bool) []*Key {
 	return page
 }
 
+// Expiry is the time at which a key first loses imported material.
+type Expiry struct {
+	KeyID string
+	At    int64
+}
+
+// Expiries returns the first keys whose imported material expires by a time, and before any deletion of the key.
+func (v *View) Expiries(before int64, limit int) (all []Expiry) {
+	v.ReadUnguarded("all keys")
+	v.due.Scan(func(item dueItem) bool {
+		if item.at <= before && item.packed.class.origin == kms.OriginExternal { // Other keys stay packed.
+			k := item.key()
+			if at, event := k.DueEvent(); event == kms.EventDeleteExpiredKeyMaterial {
+				all = append(all, Expiry{k.ID, at})
+			}
+		}
+		return item.at <= before && len(all) < limit
+	})
+	return all
+}
+
 // Usage returns a key's usage record and its revision, or nil and 0 if there is none. Every call decrypts the record
 // again. The error is CodeUnavailable if decryption fails, or CodeSealed.
 func (v *View) Usage(k *Key) (*kms.Usage, uint64, error) {

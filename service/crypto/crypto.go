@@ -117,7 +117,7 @@ func checkUsableAs(r *gate.Request, k *catalog.Key, usage kms.KeyUsage) error {
 		}
 		if state == kms.StateUnavailable && k.External != nil {
 			return kms.Errorf(kms.CodeInvalidState, "%s is unavailable. Its key store %s is not connected.", k.ARN,
-				k.External.Store)
+				k.External.Store).Because(kms.ReasonKeyStore)
 		}
 		return err
 	}
@@ -420,6 +420,11 @@ func decrypt(r *gate.Request, q *kms.DecryptRequest) (any, error) {
 }
 
 func checkReEncrypt(r *gate.Request, q *kms.ReEncryptRequest) error {
+	dropsContext := len(q.SourceEncryptionContext) > 0 && q.DestinationEncryptionContext == nil
+	if dropsContext && algorithmOrDefault(q.DestinationEncryptionAlgorithm) == kms.AlgorithmSymmetricDefault {
+		return kms.Errorf(kms.CodeValidation, "The new ciphertext would have no encryption context. Set "+
+			"destination_encryption_context to the source context to keep it, or to {} to drop it.")
+	}
 	return checkDecryptInput(r, reEncryptSource(q))
 }
 

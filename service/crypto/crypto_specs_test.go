@@ -357,7 +357,9 @@ func TestRSAEncryption(t *testing.T) {
 		}
 		toOther := re(kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.ARN, CiphertextBlob: toRSA.CiphertextBlob, SourceEncryptionAlgorithm: a,
 			DestinationEncryptionContext: map[string]string{"c": "d"}})
-		back := re(kms.ReEncryptRequest{KeyID: other, CiphertextBlob: toOther.CiphertextBlob, SourceEncryptionContext: map[string]string{"c": "d"}})
+		back := re(kms.ReEncryptRequest{KeyID: other, CiphertextBlob: toOther.CiphertextBlob,
+			SourceEncryptionContext:      map[string]string{"c": "d"},
+			DestinationEncryptionContext: noContext})
 		d, err = decrypt("", "", back.CiphertextBlob, nil)
 		servicetest.Want(t, "at the end", err, "")
 		if string(d.Plaintext) != "of the symmetric key" {
@@ -367,13 +369,19 @@ func TestRSAEncryption(t *testing.T) {
 			q    kms.ReEncryptRequest
 			code kms.Code
 		}{
-			"without a source key":       {kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob, SourceEncryptionAlgorithm: a}, kms.CodeValidation},
-			"context at the source":      {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID, CiphertextBlob: blob, SourceEncryptionAlgorithm: a, SourceEncryptionContext: context}, kms.CodeValidation},
+			"without a source key": {kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob, SourceEncryptionAlgorithm: a}, kms.CodeValidation},
+			"context at the source": {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID,
+				CiphertextBlob: blob, SourceEncryptionAlgorithm: a,
+				SourceEncryptionContext:      context,
+				DestinationEncryptionContext: noContext}, kms.CodeValidation},
 			"context at the destination": {kms.ReEncryptRequest{KeyID: rsaKey.KeyID, CiphertextBlob: symmetricBlob, SourceEncryptionContext: context, DestinationEncryptionAlgorithm: a, DestinationEncryptionContext: context}, kms.CodeValidation},
 			"more than fits": {kms.ReEncryptRequest{KeyID: rsaKey.KeyID,
 				CiphertextBlob:                 p.Encrypt(t, p.Alice, symmetric, strings.Repeat("x", most+1), nil),
 				DestinationEncryptionAlgorithm: a}, kms.CodeValidation},
-			"destination algorithm":       {kms.ReEncryptRequest{KeyID: rsaKey.KeyID, CiphertextBlob: symmetricBlob, SourceEncryptionContext: context}, kms.CodeInvalidKeyUsage},
+			"destination algorithm": {kms.ReEncryptRequest{KeyID: rsaKey.KeyID,
+				CiphertextBlob:               symmetricBlob,
+				SourceEncryptionContext:      context,
+				DestinationEncryptionContext: noContext}, kms.CodeInvalidKeyUsage},
 			"source algorithm":            {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID, CiphertextBlob: symmetricBlob}, kms.CodeIncorrectKey},
 			"garbage":                     {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID, CiphertextBlob: []byte("garbage"), SourceEncryptionAlgorithm: a}, kms.CodeInvalidCiphertext},
 			"garbage of a symmetric key":  {kms.ReEncryptRequest{KeyID: rsaKey.KeyID, CiphertextBlob: []byte("garbage"), DestinationEncryptionAlgorithm: a}, kms.CodeInvalidCiphertext},
@@ -415,7 +423,9 @@ func TestInvalidCiphertextsAreOneError(t *testing.T) {
 			servicetest.Want(t, what, err, kms.CodeInvalidCiphertext)
 			messages[err.Error()] = true
 			_, err = p.Do(p.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: other, SourceKeyID: name,
-				CiphertextBlob: ciphertext, SourceEncryptionContext: context})
+				CiphertextBlob:               ciphertext,
+				SourceEncryptionContext:      context,
+				DestinationEncryptionContext: noContext})
 			servicetest.Want(t, "re-encrypt: "+what, err, kms.CodeInvalidCiphertext)
 			messages[err.Error()] = true
 		}
@@ -437,8 +447,10 @@ func TestInvalidCiphertextsAreOneError(t *testing.T) {
 		_, err := p.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext,
 			EncryptionContext: context})
 		servicetest.Want(t, "of a key that is not the account's", err, kms.CodeAccessDenied)
-		_, rerr := p.Do(p.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext,
-			SourceEncryptionContext: context})
+		_, rerr := p.Do(p.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key,
+			CiphertextBlob:               ciphertext,
+			SourceEncryptionContext:      context,
+			DestinationEncryptionContext: noContext})
 		servicetest.Want(t, "of a key that is not the account's", rerr, kms.CodeAccessDenied)
 		_, named := p.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext,
 			EncryptionContext: context})

@@ -83,10 +83,17 @@ func TestCryptoDecisions(t *testing.T) {
 		{"disabled", kms.OpDecrypt, dec("", ofDisabled, nil), kms.CodeKeyDisabled, arn + disabled + " is disabled."},
 		{"disabled, named", kms.OpDecrypt, dec("alias/off", ofDisabled, nil), kms.CodeKeyDisabled, ""},
 
-		{"to itself", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext, SourceEncryptionContext: context}, "", ""},
-		{"wrong source", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, SourceKeyID: disabled, CiphertextBlob: ciphertext, SourceEncryptionContext: context}, kms.CodeIncorrectKey, ""},
+		{"to itself", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext,
+			SourceEncryptionContext:      context,
+			DestinationEncryptionContext: noContext}, "", ""},
+		{"wrong source", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, SourceKeyID: disabled,
+			CiphertextBlob:               ciphertext,
+			SourceEncryptionContext:      context,
+			DestinationEncryptionContext: noContext}, kms.CodeIncorrectKey, ""},
 		{"from disabled", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ofDisabled}, kms.CodeKeyDisabled, arn + disabled},
-		{"to disabled", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: disabled, CiphertextBlob: ciphertext, SourceEncryptionContext: context}, kms.CodeKeyDisabled, arn + disabled},
+		{"to disabled", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: disabled, CiphertextBlob: ciphertext,
+			SourceEncryptionContext:      context,
+			DestinationEncryptionContext: noContext}, kms.CodeKeyDisabled, arn + disabled},
 		{"source context", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext}, kms.CodeInvalidCiphertext, ""},
 
 		{"spec and number", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: "AES_256",
@@ -125,7 +132,9 @@ func TestCryptoAnswers(t *testing.T) {
 	if d := decrypt(blob, context); string(d.Plaintext) != "hello" || d.KeyID != arn+key || d.KeyMaterialID != material || len(material) != 64 {
 		t.Errorf("decrypted %q with %s, %s", []byte(d.Plaintext), d.KeyID, d.KeyMaterialID)
 	}
-	re := do(kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob, SourceEncryptionContext: context}).(*kms.ReEncryptAnswer)
+	re := do(kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob,
+		SourceEncryptionContext:      context,
+		DestinationEncryptionContext: noContext}).(*kms.ReEncryptAnswer)
 	if re.KeyID != arn+other || re.SourceKeyID != arn+key || re.SourceKeyMaterialID != material {
 		t.Errorf("re-encrypted %+v", re)
 	}
@@ -151,3 +160,6 @@ func TestCryptoAnswers(t *testing.T) {
 		t.Errorf("without plaintext it is audited as %v", last["eventName"])
 	}
 }
+
+// noContext asks a re-encryption to drop the context.
+var noContext = map[string]string{}

@@ -147,7 +147,7 @@ func parseKeyField(r *Request, _ *validate.Field, v reflect.Value) error {
 func parseKeyIDField(r *Request, m *validate.Field, v reflect.Value) error {
 	err := parseKeyField(r, m, v)
 	if err == nil && r.Key.Alias != "" {
-		err = kms.Errorf(kms.CodeInvalidKeyID, "Invalid keyId '%s'", kms.Printable(v.String()))
+		err = kms.ErrInvalidKeyID(v.String(), true)
 	}
 	return err
 }

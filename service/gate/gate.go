@@ -160,6 +160,8 @@ func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
 	wait := s.Backoff.Failed(c.Source, auth.ClaimedIdentity(err))
 	ctx, cancel := untilCanceled(ctx)
 	defer cancel()
+	began := s.Now()
+	defer func() { r.delayed = s.Now().Sub(began) }()
 	if wait == 0 || s.Backoff.Wait(ctx, c.Source, wait) {
 		return err
 	}

@@ -92,7 +92,7 @@ func (r *Request) auditParts(call audit.Record) error {
 		}
 		rec.Materials = r.appendMaterials(nil, &p)
 		if e := kms.AsError(p.Err); e != nil {
-			rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
+			rec.SetError(e)
 		}
 	}
 	blocked := r.gate.Audit.AppendAll(records)

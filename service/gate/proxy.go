@@ -24,7 +24,7 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 	}
 	if r.proxyWait >= maxProxyWait {
 		return kms.Errorf(kms.CodeThrottled, "The request has waited %s for external key stores. Send fewer items "+
-			"at a time.", maxProxyWait).WithCause(kms.ErrKeyStore)
+			"at a time.", maxProxyWait).WithCause(kms.ErrKeyStore).Because(kms.ReasonKeyStore)
 	}
 
 	hadTurn, began := r.turn.Turn != nil, time.Now()

@@ -76,8 +76,7 @@ func (r *Request) callRecord() audit.Record {
 func (r *Request) audit(answer any, err error) error {
 	rec := r.callRecord()
 	if err != nil {
-		e := kms.AsError(err)
-		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
+		rec.SetError(kms.AsError(err))
 		r.attributeRefusal(&rec, err)
 		rec.Claim = r.attributeClaim(&rec, err)
 	} else {
@@ -350,7 +349,7 @@ func (r *Request) observe(err error) {
 	if r.pendingDeletion != nil && (code == kms.CodeInvalidState || len(r.parts) > 0) {
 		r.gate.Observer.PendingDeletion(r.pendingDeletion.ARN)
 	}
-	r.gate.Observer.Request(r.Op, r.Call.Door, code, r.gate.Now().Sub(r.started))
+	r.gate.Observer.Request(r.Op, r.Call.Door, code, r.gate.Now().Sub(r.started)-r.delayed)
 }
 
 // responseElements returns the responseElements of the call's audit record. As in CloudTrail, only a response that

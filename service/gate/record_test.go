@@ -18,6 +18,7 @@ func TestRecordsOfCallsAreWhole(t *testing.T) {
 	}
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[audit.Record]()) {
 		of := []string{"EventID", "Service", "Details"} // The log assigns EventID.
+		of = append(of, "ErrorReason", "Denial")        // SetError sets them.
 		if !slices.Contains(of, field.Name) && !regexp.MustCompile(`(?m)^\t\t`+field.Name+`: |rec\.`+field.Name+`\b`).Match(source) {
 			t.Errorf("no record of a call has audit.Record.%s: set it in record.go", field.Name)
 		}

@@ -41,6 +41,7 @@ type Request struct {
 	warning string // see Warn
 	traceID trace.ID
 	started time.Time
+	delayed time.Duration // by backOff, which is deliberate and so is no latency
 
 	parsed
 	decision

@@ -283,7 +283,9 @@ func (r *Request) impersonate(p *auth.Principal) (restore func()) {
 
 // Denied returns the access-denied error for an action on a resource.
 func (r *Request) Denied(action, resource string) error {
-	return kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s", r.Principal.ARN, action, kms.Printable(resource))
+	d := &kms.Denial{Action: action, Resource: kms.Printable(resource)}
+	return kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s", r.Principal.ARN, d).
+		WithCause(d)
 }
 
 // NoteResource adds a resource that the call acts on to the audit record.

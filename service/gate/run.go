@@ -266,7 +266,8 @@ func (r *Request) takeQuota() error {
 		return nil
 	}
 	return kms.Errorf(kms.CodeThrottled,
-		"The identity has exceeded its request rate limit; try again later.").RetryIn(retry)
+		"The identity has exceeded its request rate limit; try again later.").RetryIn(retry).
+		Because(kms.ReasonRateLimit)
 }
 
 // runAdmin authorizes and performs an operation on the cluster itself. It releases the catalog before it acts. The

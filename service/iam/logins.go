@@ -137,5 +137,10 @@ func errInvalidToken(r *gate.Request, token string) *kms.Error {
 	if r.OIDC() == nil {
 		return kms.Errorf(kms.CodeInvalidIdentityToken, "This node does not verify tokens.")
 	}
-	return kms.Errorf(kms.CodeInvalidIdentityToken, "%s", r.OIDC().Explain(token))
+	text, usable := r.OIDC().Explain(token)
+	reason := kms.ReasonUnusableToken
+	if usable {
+		reason = kms.ReasonUntrustedToken
+	}
+	return kms.Errorf(kms.CodeInvalidIdentityToken, "%s", text).Because(reason)
 }

@@ -75,7 +75,7 @@ func Explain(err error, code kms.Code) error {
 	if !ok {
 		return err
 	}
-	explained := kms.Errorf(code, "The external key store proxy %s.", e.text).WithCause(e)
+	explained := kms.Errorf(code, "The external key store proxy %s.", e.text).WithCause(e).Because(kms.ReasonKeyStore)
 	if e.Fault == Busy {
 		explained.Code, explained.Reason, explained.RetryAfter = kms.CodeThrottled, kms.ReasonBusy, Timeout
 	}

@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"strings"
 
-	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -139,7 +138,7 @@ func (c *comparison) repeat(there, here, undo string) bool {
 	if c.isCallers(c.ref) {
 		here += ", WHICH AFFECTS YOUR OWN ACCESS"
 	}
-	c.p.noteRepeated(c.what, c.name, "%s, and %s"+parsed.Undo+": %s", there, here, undo)
+	c.p.noteUndoable(c.what, c.name, there+", and "+here, undo)
 	return true
 }
 

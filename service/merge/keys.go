@@ -100,8 +100,9 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	for _, k := range ours {
 		at := slices.IndexFunc(theirs, func(other *kms.Key) bool { return other.Scope == k.Scope })
 		if at >= 0 && k.Deletion > 0 && theirs[at].Deletion == 0 {
-			p.noteSkipped("key", m.keyARN(k), parsed.PendingDeletion+" but not in the backup: cancel the deletion "+
-				"to keep the key")
+			p.skipped = append(p.skipped, ceremony.Difference{What: "key", Name: m.keyARN(k),
+				How:  parsed.PendingDeletion + " but not in the backup: cancel the deletion to keep the key",
+				Code: ceremony.DifferencePendingDeletion})
 		}
 		hadMaterial := len(k.Materials) > 0
 		if err := m.addMaterial(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {
@@ -219,8 +220,11 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		k.State = kms.StateEnabled
 	}
 	p.keys = append(p.keys, k)
-	p.added = slices.Insert(p.added, listed,
-		ceremony.Difference{What: "key", Name: m.keyARN(k), How: "is restored, " + string(k.State)})
+	restored := ceremony.Difference{What: "key", Name: m.keyARN(k), How: "is restored, " + string(k.State)}
+	if k.State == kms.StateDisabled {
+		restored.Code = ceremony.DifferenceDisabled
+	}
+	p.added = slices.Insert(p.added, listed, restored)
 	if err := m.restoreKeyStore(r, p, k); err != nil {
 		return err
 	}

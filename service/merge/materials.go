@@ -2,6 +2,7 @@ package merge
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/keys"
@@ -227,7 +229,8 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 				theirs.Version)
 		case ours != nil:
 			ours.Missing, ours.Expires, o.records[ours.ID] = false, theirs.Expires, record
-			p.noteAdded("key", arn, "regains its %s %d", parsed.DeletedVersion, theirs.Version)
+			p.added = append(p.added, ceremony.Difference{What: "key", Name: arn, Code: ceremony.DifferenceDisabled,
+				How: fmt.Sprintf("regains its %s %d", parsed.DeletedVersion, theirs.Version)})
 		case k.Spec != kms.SymmetricDefault && k.ImportsRotations():
 			p.noteStranded("key", arn, "has other imported material in the backup: import that material into a new key")
 		default:

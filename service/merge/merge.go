@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -157,6 +158,12 @@ func (p *plan) noteSkipped(what, name, format string, args ...any) {
 
 func (p *plan) noteRepeated(what, name, format string, args ...any) {
 	p.repeated = append(p.repeated, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
+}
+
+// noteUndoable is noteRepeated for an effect that a command undoes.
+func (p *plan) noteUndoable(what, name, effect, command string) {
+	undo := parsed.Undo + ": " + command
+	p.repeated = append(p.repeated, ceremony.Difference{What: what, Name: name, How: effect + undo, Undo: undo})
 }
 
 func (p *plan) noteMissing(what, name, format string, args ...any) {

@@ -3,7 +3,6 @@ package merge
 import (
 	"crypto/rand"
 
-	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/service/approval"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -39,7 +38,7 @@ func (c *comparison) compareApprovers() {
 		p.ID = rand.Text()
 		c.p.Writes, err = c.r.View.PutApprovers(p)
 		c.check(err)
-		c.p.noteRepeated(c.what, c.name, "%s, and are turned on here. Existing retention limits and expiry dates "+
-			"still apply"+parsed.Undo+": 'lockstep approval disable'", there)
+		c.p.noteUndoable(c.what, c.name, there+", and are turned on here. Existing retention limits and expiry "+
+			"dates still apply", "'lockstep approval disable'")
 	}
 }

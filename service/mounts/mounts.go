@@ -16,7 +16,6 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -171,9 +170,9 @@ func held(r *gate.Request, path string, holds func(kms.Scope, string) bool) stri
 	return ""
 }
 
-// errInUse has Vault's words, which scripts look for when they enable a mount at every run.
 func errInUse(path, why string) error {
-	return kms.Errorf(kms.CodeAlreadyExists, "The %s at %s/%s.", phrase.PathInUse, path, why)
+	cause := &kms.PathInUse{Where: path + "/" + why}
+	return kms.Errorf(kms.CodeAlreadyExists, "The %s.", cause).WithCause(cause)
 }
 
 // InTheWay returns the enabled mount that is at path, contains it or is inside it, or nil if there is none.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
@@ -24,6 +25,11 @@ func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
+	members, _ := r.Cluster.Members(r.Ctx) // Without the list, no node counts as removed, so every log is required.
+	isRemoved := func(name string) bool {
+		return len(members) > 0 && !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == name })
+	}
+
 	anchors, err := r.View.AuditAnchors()
 	answer := &kms.AuditCheckpointAnswer{ClusterID: r.View.ClusterID(), Anchors: []kms.AuditAnchorEntry{}}
 	for _, a := range anchors {
@@ -35,7 +41,7 @@ func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 				list = &answer.Former
 			}
 			*list = append(*list, kms.AuditAnchorEntry{Node: name, PublicKey: key.Public().(ed25519.PublicKey),
-				Seq: a.Seq, Hash: chain.Hash(a.Hash).String(), Time: kms.Time(a.Signed)})
+				Seq: a.Seq, Hash: chain.Hash(a.Hash).String(), Time: kms.Time(a.Signed), Removed: isRemoved(name)})
 			clear(key)
 		}
 		clear(a.Seed)

@@ -3,10 +3,8 @@ package operator
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm/level"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -69,9 +67,8 @@ func (c controls) discardStatus(r *gate.Request) (s *ceremony.DiscardStatus, err
 		s.WaitingFor = append(s.WaitingFor, m.Name)
 
 		// A node whose disk was too full to store the rekey cannot read the query, but has told the leader.
-		full := strings.Contains(m.Reason, phrase.DiskLow) || strings.Contains(m.Reason, phrase.DiskFull)
 		low := func(c ceremony.Copies) bool { return c.Node == m.Name && c.LowOnSpace }
-		if full || slices.ContainsFunc(copies, low) {
+		if m.LowOnSpace || slices.ContainsFunc(copies, low) {
 			s.LowOnSpace = append(s.LowOnSpace, m.Name)
 		}
 	}

@@ -127,10 +127,14 @@ func find(r *gate.Request, name string) (*kms.Secret, error) {
 		return nil, err
 	}
 	s, err := r.View.Secret(r.Scope, name)
-	if err != nil && r.View.WasSecretDestroyed(r.Scope, name) {
-		return nil, gate.NotFound(err, "There is no secret %s. It is destroyed.", name)
+	switch {
+	case !errors.Is(err, catalog.ErrNotFound):
+		return s, err
+	case r.View.WasSecretDestroyed(r.Scope, name):
+		return nil, kms.Errorf(kms.CodeNotFound, "There is no secret %s. It is destroyed.", name).
+			Because(kms.ReasonDestroyed)
 	}
-	return s, gate.NotFound(err, "There is no secret %s.", name)
+	return nil, kms.Errorf(kms.CodeNotFound, "There is no secret %s.", name).Because(kms.ReasonNoSecret)
 }
 
 // beginChange returns a change with an empty response.

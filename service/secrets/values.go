@@ -163,11 +163,12 @@ func checkWrite(r *gate.Request, s *kms.Secret, cas *int) (*kms.Mount, error) {
 		return nil, err
 	case cas == nil && (s.CASRequired || m.CASRequired):
 		return nil, kms.Errorf(kms.CodeValidation, "Writing to %s requires the check-and-set parameter (cas). Set it "+
-			"to the number of the newest version.", s.Name).WithCause(kms.ErrCheckAndSetRequired)
+			"to the number of the newest version.", s.Name).WithCause(kms.ErrCheckAndSetRequired).
+			Because(kms.ReasonCheckAndSetRequired)
 	case cas != nil && *cas == 0 && s.IsUndoOnly(): // To Vault clients, the name is free.
 	case cas != nil && *cas != current:
 		return nil, kms.Errorf(kms.CodeInvalidState, "The newest version of %s is %d, not %d; nothing was written.",
-			s.Name, current, *cas).WithCause(kms.ErrCheckAndSet)
+			s.Name, current, *cas).WithCause(kms.ErrCheckAndSet).Because(kms.ReasonCheckAndSet)
 	}
 	return m, nil
 }
@@ -295,7 +296,7 @@ func readVersion(r *gate.Request, s *kms.Secret, n int) (*kms.SecretVersion, []b
 		return nil, nil, errNoVersion(s, n)
 	case v.Destroyed:
 		return nil, nil, kms.Errorf(kms.CodeNotFound, "Version %d of %s is destroyed.", n,
-			s.Name).WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
+			s.Name).Because(kms.ReasonDestroyed).WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
 	case v.Deleted != 0:
 		return nil, nil, kms.Errorf(kms.CodeNotFound,
 			"Version %d of %s is deleted; 'lockstep secret undelete %[2]s %[1]d' restores it.", n, s.Name).

@@ -105,7 +105,7 @@ func replayVersions(reached func(*kms.SecretVersion) bool) func(*gate.Request, *
 }
 
 func errNoVersion(s *kms.Secret, n int) error {
-	return kms.Errorf(kms.CodeNotFound, "The secret %s has no version %d.", s.Name, n)
+	return kms.Errorf(kms.CodeNotFound, "The secret %s has no version %d.", s.Name, n).Because(kms.ReasonNoVersion)
 }
 
 func softDeleteVersion(r *gate.Request, _ *gate.Change, _ *kms.Secret, v *kms.SecretVersion) error {
@@ -115,7 +115,8 @@ func softDeleteVersion(r *gate.Request, _ *gate.Change, _ *kms.Secret, v *kms.Se
 
 func undeleteVersion(r *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
 	if v.Destroyed {
-		return kms.Errorf(kms.CodeInvalidState, "Version %d of %s is destroyed and cannot be undeleted.", v.Version, s.Name)
+		return kms.Errorf(kms.CodeInvalidState, "Version %d of %s is destroyed and cannot be undeleted.", v.Version,
+			s.Name).Because(kms.ReasonDestroyed)
 	}
 	if v.Deleted != 0 && r.View.Taken(level.VersionGaps) {
 		v.Undeleted = v.Deleted

@@ -242,7 +242,7 @@ func (r *Run) checkCopy(i, sink int) error {
 	unprovable := c.unprovable()
 	report, err := runVerifier(o, unprovable, c.Lines)
 	if r.endsEarly(log, c) { // The sink got no signature after its outage, which looks like truncation.
-		isOurs := func(a chain.Anchor) bool { return a.Node == log.Node && a.Seq == anchor }
+		isOurs := func(a verify.Absence) bool { return a.Node == log.Node && a.Seq == anchor }
 		if err == nil && !slices.ContainsFunc(report.Absent, isOurs) {
 			return errors.New("the verifier accepts a copy that ends before the checkpoint")
 		}

@@ -28,6 +28,7 @@ import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from decimal import Decimal
 from typing import Any, NamedTuple, TypeVar
 
 __all__ = ["BatchError", "Client", "DataKey", "Encrypted", "Error", "PublicKey", "Secret"]
@@ -266,13 +267,13 @@ class Client:
         query = "" if version is None else f"?version={version:d}"
         response = self.call("GET", f"/v1/secrets/{_segment(name)}/value{query}")
         value = base64.b64decode(response["value"])
-        return Secret(json.loads(value), value, response["version"]["version"])
+        return Secret(json.loads(value, parse_float=_number), value, response["version"]["version"])
 
     def put_secret(self, name: str, value: Mapping[str, Any] | bytes, *, cas: int | None = None,
                    idempotency_key: str | None = None) -> int:
         """Replaces all fields, and returns the new version. With cas, it fails with invalid_state unless that is
         the newest version; 0 means that there is none."""
-        body = _item(value=_base64(json.dumps(dict(value)).encode() if isinstance(value, Mapping) else value), cas=cas)
+        body = _item(value=_base64(_exact_json(dict(value)) if isinstance(value, Mapping) else value), cas=cas)
         response = self.call("POST", f"/v1/secrets/{_segment(name)}/value", body, idempotency_key=idempotency_key)
         return int(response["version"]["version"])
 
@@ -800,6 +801,23 @@ def _context(context: Context) -> dict[str, str] | None:
 def _item(context: Context = None, **fields: Any) -> dict[str, Any]:
     fields["encryption_context"] = _context(context)
     return {name: value for name, value in fields.items() if value is not None}
+
+
+def _number(text: str) -> float | Decimal:
+    """Returns a Decimal if a float would be written back as another number."""
+    number, exact = float(text), Decimal(text)
+    return number if Decimal(repr(number)) == exact else exact
+
+
+def _exact_json(fields: dict[str, Any]) -> bytes:
+    mark = uuid.uuid4().hex  # json.dumps cannot write raw text, so a Decimal passes through it as a marked string.
+
+    def marked(value: object) -> str:
+        if not isinstance(value, Decimal) or not value.is_finite():
+            raise TypeError(f"a value of type {type(value).__name__} has no exact JSON form")
+        return f"{mark}{value}"
+
+    return re.sub(f'"{mark}([^"]*)"', r"\1", json.dumps(fields, default=marked)).encode()
 
 
 def _plaintext(response: dict[str, Any]) -> bytes:

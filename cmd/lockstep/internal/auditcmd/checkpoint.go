@@ -28,6 +28,9 @@ detect a truncated or rewritten log.`,
 			return cli.Run(cmd.Context(), c.App, call, &kms.Empty{}, func(w io.Writer, answer *kms.AuditCheckpointAnswer) {
 				cli.Row(w, "NODE", "RECORDS", "HEAD", "SIGNED")
 				for _, a := range answer.Anchors {
+					if a.Removed {
+						a.Node += " (removed)"
+					}
 					cli.Row(w, a.Node, a.Seq, a.Hash, a.Time)
 				}
 				for _, a := range answer.Former {

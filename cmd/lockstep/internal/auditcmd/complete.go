@@ -3,7 +3,6 @@ package auditcmd
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -28,19 +27,25 @@ func (f *completeFlag) check(gaps ...string) error {
 	return errors.New("--require-complete: " + strings.Join(gaps, " "))
 }
 
-// warnSilentNodes warns unless check reports the nodes. A command that fails prints a single line.
-func (f *completeFlag) warnSilentNodes(w io.Writer, silent int) {
-	if !*f {
-		warnSilentNodes(w, silent)
+// checkSearch is check for a search. A silent node fails it even without the flag, because no record says what that
+// node would have found.
+func (f *completeFlag) checkSearch(silentNodes int, gaps []string) error {
+	if silentNodes > 0 && !*f {
+		return errors.New("the result is incomplete: " + describeSilence(silentNodes))
 	}
+	return f.check(gaps...)
+}
+
+func describeSilence(nodes int) string {
+	return fmt.Sprintf("%d of the nodes did not respond, or could not read all audit files. Run 'lockstep status'.",
+		nodes)
 }
 
 // searchGaps returns the reasons why a search may have missed records.
 func searchGaps(coverage *kms.AuditCoverage, silentNodes int) []string {
 	all := names.Gaps(coverage)
 	if silentNodes > 0 {
-		all = append(all, fmt.Sprintf("%d of the nodes did not respond, or could not read all audit files. Run "+
-			"'lockstep status'.", silentNodes))
+		all = append(all, describeSilence(silentNodes))
 	}
 	return all
 }

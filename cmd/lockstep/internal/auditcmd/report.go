@@ -81,9 +81,9 @@ value of a secret or KMIP object.
 
 The report reads the audit logs of all nodes, by default for the last 30 days. A
 closing summary shows the period covered and any gaps in the records. The exit
-status is 0 even if records are missing, unless you pass --require-complete. If
-the resource is a key and you redirect the output, the summary goes to standard
-error.
+status is 1 if a node does not respond, and with --require-complete for any gap.
+If the resource is a key and you redirect the output, the summary goes to
+standard error.
 
 ` + resourceHelp + "\n\n" + timeHelp,
 		Example: "  lockstep audit report kv/shop/db\n  lockstep audit report kv/shop/ --since 90d\n" +
@@ -136,10 +136,7 @@ error.
 				return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Principal, b.Principal))
 			})
 			r.Complete = len(r.gaps()) == 0
-			incomplete := complete.check(r.gaps()...)
-			if c.Width() == 0 || c.WantsJSON() { // On a terminal, the summary says it.
-				complete.warnSilentNodes(c.Err, r.SilentNodes)
-			}
+			incomplete := complete.checkSearch(r.SilentNodes, r.gaps())
 			if c.Width() == 0 && !c.WantsJSON() && r.about().Type == kms.AuditResourceKey {
 				if incomplete == nil {
 					defer r.printSummary(c.Err) // Scripts for releases 1 to 4 take every line for a caller.

@@ -37,6 +37,7 @@ signatures in the log. The table shows these signature records only if you
 specify --event AuditHead.
 
 The result outcome_unknown means that a change may or may not have been applied.
+If a node does not respond, the command prints what it found, and exits with 1.
 
 ` + resourceHelp + "\n\n" + timeHelp,
 		Example: "  lockstep audit search --resource kv/shop/db --since 1h\n  lockstep audit search --error " +
@@ -79,7 +80,6 @@ The result outcome_unknown means that a change may or may not have been applied.
 				out.remark(c.Remark)
 			}
 			out.warnOfGaps(c.Warn)
-			complete.warnSilentNodes(c.Err, silent)
 			out.SilentNodes = silent
 			gaps := searchGaps(out.Coverage, silent)
 			if out.Truncated {
@@ -88,7 +88,7 @@ The result outcome_unknown means that a change may or may not have been applied.
 			if err := out.end(); err != nil {
 				return err
 			}
-			return complete.check(gaps...)
+			return complete.checkSearch(silent, gaps)
 		},
 	}
 	f.addFlags(cmd)

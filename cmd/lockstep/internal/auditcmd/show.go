@@ -38,7 +38,9 @@ logs.`,
 				if most = max(most, silent); len(found.Events) == 0 {
 					continue
 				}
-				complete.warnSilentNodes(c.Err, silent)
+				if !complete { // A command that fails prints a single line.
+					warnSilentNodes(c.Err, silent)
+				}
 				incomplete := complete.check(searchGaps(coverage, silent)...)
 				if found.SilentNodes = silent; c.WantsJSON() {
 					return cmp.Or(cli.PrintJSON(c.Out, found), incomplete)

@@ -45,9 +45,11 @@ a sink outage or a retention limit, the result is intact but incomplete. It is
 also intact but incomplete if a file ends just before it records the reason for
 its last gap. Without --checkpoint, truncation is not detected.
 
-Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.
-With --require-complete, every result except complete has exit status 1.`,
-		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/lockstep/kms1
+The exit status is 1 if verification fails or a file is unreadable. With
+--checkpoint, it is also 1 if a log is not verified, or if no file has the log of
+a node that was neither removed nor replaced. Use --node to check only some
+nodes. With --require-complete, it is 1 for every result except complete.`,
+		Example: `  lockstep audit verify --checkpoint checkpoint.json --node kms1 /var/log/lockstep /mnt/archive/kms1
   lockstep audit verify --checkpoint checkpoint.json --sink syslog+tls://logs.example.com:6514 lockstep.jsonl
   lockstep audit verify --partial -o json audit-20261126T000000.000Z.jsonl`,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -76,6 +78,8 @@ With --require-complete, every result except complete has exit status 1.`,
 	f.StringVar(&o.Sink, "sink", "",
 		"URL of the sink that wrote the files; if the URL has changed, list all its URLs, separated by commas "+
 			"(default: each node's audit.file)")
+	f.StringArrayVar(&o.Only, "node", nil,
+		"check only the node with this `NAME`, or one chain such as kms1#2; repeatable")
 	f.BoolVar(&o.Partial, "partial", false, "accept files that begin in the middle of the log")
 	complete.addTo(cmd)
 	return cmd
@@ -105,7 +109,7 @@ func (c commands) verifyFiles(args []string, o verify.Options, complete complete
 		return err
 	}
 	faults := r.Faults()
-	err = c.Print(verifyResult{len(faults) == 0, r}, func(w io.Writer) { printVerifyReport(w, r, o.Checkpoint) })
+	err = c.Print(verifyResult{len(faults) == 0, r}, func(w io.Writer) { printVerifyReport(w, r, o) })
 	if err == nil && len(faults) > 0 {
 		err = fmt.Errorf("the audit log failed verification: %v", faults[0])
 	}
@@ -114,30 +118,63 @@ func (c commands) verifyFiles(args []string, o verify.Options, complete complete
 	case o.Checkpoint == nil:
 		err = complete.check("Without --checkpoint, the audit log is not known to be complete.")
 	case !r.Complete:
+		if err := checkAccounted(r); err != nil {
+			return err
+		}
 		err = complete.check("The audit log is not known to be complete.")
 	}
 	return err
 }
 
-func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoint) {
+// checkAccounted returns an error if nothing is known about a log, and no record says why.
+func checkAccounted(r *verify.Report) error {
+	var absent, unverified []string
+	for _, a := range r.Absent {
+		if !a.Excused {
+			absent = append(absent, a.Node)
+		}
+	}
+	for _, n := range r.Nodes {
+		if !n.IsVerified() {
+			unverified = append(unverified, n.Label)
+		}
+	}
+
+	switch {
+	case absent != nil:
+		return fmt.Errorf("no file has the audit log of %s: pass the files of every node, or select nodes with "+
+			"--node. If a node was removed, use a checkpoint that was taken afterwards",
+			strings.Join(slices.Compact(absent), ", "))
+	case unverified != nil:
+		return fmt.Errorf("the audit log of %s is not verified, and could be forged: use a checkpoint that was "+
+			"taken after the node signed these records", strings.Join(unverified, ", "))
+	}
+	return nil
+}
+
+func printVerifyReport(w io.Writer, r *verify.Report, o verify.Options) {
 	cli.Row(w, "NODE", "FILES", "RECORDS", "HEADS", "FIRST", "LAST", "SIGNED UP TO", "RESULT")
 	cli.Spare(w, "HEADS", "FILES", "FIRST", "LAST")
-	for i, n := range r.Nodes {
+	for _, n := range r.Nodes {
 		signed := ""
 		if n.SignedSeq > 0 {
 			signed = fmt.Sprintf("record %d, %s", n.SignedSeq, formatTime(n.SignedTime))
 		}
-		cli.Row(w, chainName(r, i), n.Files, n.Records, n.Heads, formatTime(n.FirstTime), formatTime(n.LastTime),
+		cli.Row(w, n.Label, n.Files, n.Records, n.Heads, formatTime(n.FirstTime), formatTime(n.LastTime),
 			signed, verdict(n))
 	}
 	var hints []string
-	for i, n := range r.Nodes {
-		printFindings(w, chainName(r, i), n)
+	for _, n := range r.Nodes {
+		printFindings(w, n.Label, n)
 		hints = append(hints, n.SinkHints...)
 	}
 	for _, a := range r.Absent {
-		fmt.Fprintf(w, "missing: %s: no files for the log that reached record %d at %s\n", cli.Cell(a.Node), a.Seq,
-			formatTime(a.Time))
+		why := ""
+		if a.Excused {
+			why = "; the node was removed or replaced"
+		}
+		fmt.Fprintf(w, "missing: %s: no files for the log that reached record %d at %s%s\n", cli.Cell(a.Node), a.Seq,
+			formatTime(a.Time), why)
 	}
 	for _, remark := range r.Remarks {
 		fmt.Fprintln(w, "remark:", remark)
@@ -151,8 +188,13 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 	}
 	switch {
 	case len(r.Faults()) > 0:
+	case r.Complete && len(o.Only) > 0:
+		fmt.Fprintln(w, "The selected logs are complete up to the checkpoint.")
 	case r.Complete:
-		fmt.Fprintf(w, "The audit log is complete up to the checkpoint (%s).\n", formatTime(completeUntil(checkpoint)))
+		fmt.Fprintf(w, "The audit log is complete up to the checkpoint (%s).\n",
+			formatTime(completeUntil(o.Checkpoint)))
+	case o.Checkpoint != nil && checkAccounted(r) != nil:
+		fmt.Fprintln(w, "The audit log is not verified.")
 	case !slices.ContainsFunc(r.Nodes, func(n verify.Node) bool { return !n.Complete }):
 		fmt.Fprintf(w, "These files are complete, but the checkpoint lists %s for which no files were given.\n",
 			text.Count(len(r.Absent), "other log"))
@@ -175,15 +217,6 @@ func completeUntil(c *chain.Checkpoint) time.Time {
 	return slices.MinFunc(anchors, func(a, b chain.Anchor) int { return a.Time.Compare(b.Time) }).Time
 }
 
-// chainName returns the name of r.Nodes[i], with a number if it is not the node's first chain.
-func chainName(r *verify.Report, i int) string {
-	name := r.Nodes[i].Name
-	if first := slices.IndexFunc(r.Nodes, func(n verify.Node) bool { return n.Name == name }); first < i {
-		return fmt.Sprintf("%s#%d", name, i-first+1)
-	}
-	return name
-}
-
 func lacksRecords(n verify.Node) bool { return len(n.Missing) > 0 || n.Dropped > 0 }
 
 func verdict(n verify.Node) string {
@@ -194,7 +227,7 @@ func verdict(n verify.Node) string {
 		return "complete as signed"
 	case n.Complete:
 		return "complete"
-	case n.Heads == 0 && !n.Anchored:
+	case !n.IsVerified():
 		return "not verified"
 	case lacksRecords(n):
 		return "intact but incomplete"

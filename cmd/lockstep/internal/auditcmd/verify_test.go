@@ -19,7 +19,7 @@ func TestCompleteUpToTheOldestCurrentAnchor(t *testing.T) {
 		{Former: []chain.Anchor{at("a", 5)}},
 	} {
 		var out strings.Builder
-		printVerifyReport(&out, &verify.Report{Complete: true}, &c)
+		printVerifyReport(&out, &verify.Report{Complete: true}, verify.Options{Checkpoint: &c})
 		if !strings.Contains(out.String(), "00:00:05Z") {
 			t.Errorf("%+v: %s", c, &out)
 		}

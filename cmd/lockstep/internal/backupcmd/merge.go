@@ -16,7 +16,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -202,7 +201,7 @@ func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSn
 	for _, d := range answer.Left {
 		named := d.What == "key" && len(r.Keys) > 0 ||
 			(d.What == "secret" || d.What == "KMIP object") && len(r.Secrets) > 0
-		advice := strings.HasPrefix(d.How, phrase.PendingDeletion) // Such a key has all its material.
+		advice := d.Code == ceremony.DifferencePendingDeletion // Such a key has all its material.
 		if named && answer.Merged && !advice {
 			return fmt.Errorf("the merge is incomplete, so keep the backup: the %s %s %s", d.What, d.Name, d.How)
 		}
@@ -263,7 +262,7 @@ func printChange(w io.Writer, d ceremony.Difference) {
 
 func withoutUndo(repeated []ceremony.Difference) (short []ceremony.Difference) {
 	for _, d := range repeated {
-		d.How, _, _ = strings.Cut(d.How, phrase.Undo)
+		d.How = strings.TrimSuffix(d.How, d.Undo)
 		short = append(short, d)
 	}
 	return short
@@ -277,7 +276,7 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer, advice 
 	case answer.Merged:
 		result, added = "merged", "ADDED"
 	}
-	if len(answer.Open) > 0 && !strings.HasSuffix(result, "dry run") {
+	if isPreview := !answer.Merged && len(answer.Added)+len(answer.Repeated) > 0; len(answer.Open) > 0 && !isPreview {
 		result += "; some changes are not applied"
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "RESULT", result)
@@ -286,10 +285,7 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer, advice 
 	}
 	PrintMergeDifferences(w, answer, added)
 	fmt.Fprint(w, advice)
-	isDisabled := func(d ceremony.Difference) bool {
-		return d.What == "key" &&
-			(strings.HasSuffix(d.How, "Disabled") || strings.Contains(d.How, phrase.DeletedVersion))
-	}
+	isDisabled := func(d ceremony.Difference) bool { return d.Code == ceremony.DifferenceDisabled }
 	if answer.Merged && slices.ContainsFunc(answer.Added, isDisabled) {
 		fmt.Fprint(w, "\nA recovered key is disabled. Review its policy, then enable it:\n  lockstep key enable KEY\n")
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -172,7 +171,7 @@ func printRestoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer
 // revivedDifferences lists what the restore brings back: things that were taken away after the backup was made.
 func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.Difference) {
 	for _, one := range answer.Revived {
-		all = append(all, ceremony.Difference(one))
+		all = append(all, ceremony.Difference{What: one.What, Name: one.Name, How: one.How})
 	}
 	return all
 }
@@ -203,10 +202,6 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		done()
 		if interrupted && !r.Drill {
 			return nil, errRestoreInterrupted
-		}
-		if phrase.IsOlderNode(err, "end_tokens") {
-			return nil, errors.New("nothing was changed: this node's release always revokes all tokens; omit " +
-				"--end-tokens")
 		}
 		if kms.CodeOf(err) == kms.CodeApprovalRequired {
 			return nil, discard(err)

@@ -7,13 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -71,25 +69,18 @@ type upload struct {
 	client   *client.Client
 	manifest *archive.Manifest
 	drill    bool
-	older    atomic.Bool // A node has refused the size, so it does not check that the backup fits.
 }
 
-// send sends one part, and repeats it while the node is busy. It does not insist at an older node, whose throttling is
-// all that keeps the cluster within its memory.
+// send sends one part, and repeats it while the node is busy.
 func (u *upload) send(ctx context.Context, part ceremony.StageSnapshotRequest) error {
-	sized := part
 	if u.manifest.Size > ceremony.StagedBytes { // A single part has nothing to announce.
-		sized.Size = int64(u.manifest.Size)
-		sized.Records = int64(u.manifest.Records)
-		sized.Drill = u.drill
+		part.Size = int64(u.manifest.Size)
+		part.Records = int64(u.manifest.Records)
+		part.Drill = u.drill
 	}
 
-	for began := time.Now(); !u.older.Load(); {
-		err := u.client.StageSnapshot(ctx, &sized)
-		if phrase.IsOlderNode(err, "size") {
-			u.older.Store(true)
-			break
-		}
+	for began := time.Now(); ; {
+		err := u.client.StageSnapshot(ctx, &part)
 		throttled := errors.Is(err, &kms.Error{Code: kms.CodeThrottled}) // also inside outcome_unknown
 		if !throttled || time.Since(began) > throttledLimit {
 			return err
@@ -101,5 +92,4 @@ func (u *upload) send(ctx context.Context, part ceremony.StageSnapshotRequest) e
 			return err
 		}
 	}
-	return u.client.StageSnapshot(ctx, &part)
 }

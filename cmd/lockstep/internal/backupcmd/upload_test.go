@@ -13,11 +13,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
-func TestThrottledPartIsRetriedOnlyIfTheNodeKnowsTheSize(t *testing.T) {
+func TestThrottledPartIsRetried(t *testing.T) {
 	const size = 10 << 20
 	bodies := map[int]string{
 		200: `{}`,
-		400: `{"error":{"code":"invalid_request","message":"unknown member \"size\""}}`,
+		400: `{"error":{"code":"invalid_request","message":"too large"}}`,
 		429: `{"error":{"code":"throttled","message":"short of memory"}}`,
 		503: `{"error":{"code":"audit_blocked","message":"cannot write the audit log"}}`,
 	}
@@ -29,8 +29,7 @@ func TestThrottledPartIsRetriedOnlyIfTheNodeKnowsTheSize(t *testing.T) {
 	}{
 		"busy node":          {[]int{429, 200}, []int64{size, size}, true},
 		"busy after a doubt": {[]int{503, 429, 200}, []int64{size, size, size}, true},
-		"older node":         {[]int{400, 200}, []int64{size, 0}, true},
-		"busy older node":    {[]int{400, 429, 200}, []int64{size, 0}, false},
+		"refusal":            {[]int{400}, []int64{size}, false},
 	} {
 		var sizes []int64
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {

@@ -17,13 +17,10 @@ func SecretRecovery(name string) string {
 // WithSecretRecovery adds SecretRecovery to the error for a destroyed secret or a missing version. A secret that the
 // cluster does not remember is more likely to be mistyped.
 func WithSecretRecovery(err error, name string) error {
-	code := kms.CodeOf(err)
-	says := func(s string) bool { return strings.Contains(err.Error(), s) }
-	switch {
-	case code != kms.CodeNotFound && code != kms.CodeInvalidState:
-	case says("is destroyed"), code == kms.CodeNotFound && !says("There is no secret") && !says("secret undelete"):
+	switch kms.ReasonOf(err) {
+	case kms.ReasonDestroyed, kms.ReasonNoVersion:
 		return fmt.Errorf("%w. %s", err, SecretRecovery(name))
-	case says("There is no secret"):
+	case kms.ReasonNoSecret:
 		mount, _, _ := strings.Cut(name, "/")
 		return fmt.Errorf("%w. Check the name with 'lockstep secret list %s'", err, text.ShellWord(mount+"/"))
 	}

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // usageError is an error in the command line. It causes exit status 2.
@@ -67,8 +67,7 @@ func (a *App) explain(err error) error {
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return fmt.Errorf("%w: the node serves plain HTTP; use http:// in LOCKSTEP_ADDR", err)
 	}
-	// A hint other than the general one means that the route exists, and that the name in the path is wrong.
-	if phrase.IsOlderNode(err, phrase.NoSimilarRoute) {
+	if kms.ReasonOf(err) == kms.ReasonUnknownRoute {
 		return fmt.Errorf("%w: the node does not support this request, and did not run it. "+
 			"It may be running an older release; see 'lockstep status'", err)
 	}

@@ -187,6 +187,7 @@ func untyped[Request, Answer any](method Method[Request, Answer]) untypedMethod 
 // methods has the operations that the packages names, allow and callers call.
 var methods = map[*kms.Operation]untypedMethod{
 	kms.OpGetCallerIdentity:         untyped(NoRequest((*client.Client).GetCallerIdentity)),
+	kms.OpListAccounts:              untyped((*client.Client).ListAccounts),
 	kms.OpListSecrets:               untyped((*client.Client).ListSecrets),
 	kms.OpDescribeSecret:            untyped((*client.Client).DescribeSecret),
 	kms.OpGetUser:                   untyped((*client.Client).GetUser),

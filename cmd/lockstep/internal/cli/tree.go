@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -93,3 +94,26 @@ func (w stringValue[T]) String() string {
 
 func (w stringValue[T]) Set(s string) error { *w.p = T(s); return nil }
 func (w stringValue[T]) Type() string       { return "string" }
+
+// TagVar adds the flag --tag. Unlike pflag's maps, it gives commas and quotes no meaning.
+func TagVar(cmd *cobra.Command, tags *map[string]string) {
+	cmd.Flags().Var(&tagsValue{tags: tags}, "tag", "tag as `NAME=VALUE`, repeatable")
+}
+
+type tagsValue struct {
+	given []string
+	tags  *map[string]string
+}
+
+// Set implements pflag.Value.
+func (v *tagsValue) Set(tag string) (err error) {
+	v.given = append(v.given, tag)
+	*v.tags, err = ParseTags(v.given)
+	return err
+}
+
+// String implements pflag.Value.
+func (v *tagsValue) String() string { return strings.Join(v.given, " ") }
+
+// Type implements pflag.Value.
+func (v *tagsValue) Type() string { return "stringArray" }

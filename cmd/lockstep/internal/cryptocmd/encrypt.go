@@ -6,6 +6,7 @@ package cryptocmd
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -208,13 +209,14 @@ func headerKeyID(ciphertext []byte) (id [16]byte, ok bool) {
 func (a commands) reEncrypt() *cobra.Command {
 	r := &kms.ReEncryptRequest{}
 	var file string
-	var raw bool
+	var raw, noContext bool
 	var sourceContext, context []string
 	cmd := &cobra.Command{
 		Use: "re-encrypt KEY [CIPHERTEXT]", Short: "Re-encrypt a ciphertext under another key",
 		Args: cli.Between(1, 2, "KEY", "CIPHERTEXT"),
 		Long: `Decrypts base64 ciphertext from the argument or standard input and encrypts it under KEY.
-The plaintext never leaves the node. The new ciphertext has only the encryption context that you specify with --context.
+The plaintext never leaves the node. If the old ciphertext has an encryption context, give the new one
+a context with --context, or drop it with --no-context.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep re-encrypt alias/new < old.encrypted > new.encrypted",
@@ -229,9 +231,13 @@ The plaintext never leaves the node. The new ciphertext has only the encryption 
 			if r.DestinationEncryptionContext, err = a.ParseContext(context); err != nil {
 				return err
 			}
-			if len(sourceContext) > 0 && len(context) == 0 && !r.DryRun {
-				a.Hint("Note: the new ciphertext has no encryption context. To keep the context, also specify it " +
-					"with --context.")
+			isSymmetric := cmp.Or(r.DestinationEncryptionAlgorithm, kms.AlgorithmSymmetricDefault) ==
+				kms.AlgorithmSymmetricDefault
+			if noContext {
+				r.DestinationEncryptionContext = map[string]string{}
+			} else if isSymmetric && len(sourceContext) > 0 && len(context) == 0 {
+				return cli.UsageErrorf("the new ciphertext would have no encryption context: repeat it with " +
+					"--context to keep it, or add --no-context to drop it")
 			}
 			err = connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).ReEncrypt, r, raw,
 				func(answer *kms.ReEncryptAnswer) []byte { return answer.CiphertextBlob })
@@ -244,6 +250,8 @@ The plaintext never leaves the node. The new ciphertext has only the encryption 
 	rawVar(cmd, &raw, false, "new ciphertext")
 	f.StringArrayVar(&sourceContext, "source-context", nil, "encryption context of the old ciphertext, NAME=VALUE, repeatable")
 	f.StringArrayVar(&context, "context", nil, "encryption context of the new ciphertext, NAME=VALUE, repeatable")
+	f.BoolVar(&noContext, "no-context", false, "drop the encryption context of the old ciphertext")
+	cmd.MarkFlagsMutuallyExclusive("context", "no-context")
 	cli.EnumVar(cmd, &r.SourceEncryptionAlgorithm, "source-algorithm", kms.EncryptionAlgorithms,
 		"encryption algorithm of the old ciphertext, for RSA keys (default SYMMETRIC_DEFAULT)")
 	cli.EnumVar(cmd, &r.DestinationEncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)

@@ -2,7 +2,6 @@ package iamcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,7 +13,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/allow"
 	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -41,9 +39,7 @@ your own access.
 			return cli.UsageErrorf("NAME is missing or empty")
 		}
 		report, err := a.readAccess(cmd.Context(), who)
-		if phrase.IsOlderNode(err, "") {
-			return errors.New("this command needs a node that runs release 5 or later")
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		for _, warning := range report.Warnings {

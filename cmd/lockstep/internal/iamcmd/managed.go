@@ -42,7 +42,7 @@ func (a commands) policyCreate() *cobra.Command {
   lockstep policy create concourse concourse-policy.hcl`}
 	cmd.Flags().StringVar(&r.Description, "description", "", "description of the policy")
 	pathVar(cmd, &r.Path)
-	tagVar(cmd, &r.Tags)
+	cli.TagVar(cmd, &r.Tags)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicy, (*client.Client).CreatePolicy), r,
 		func(args []string) (err error) {
 			r.Name = args[0]

@@ -49,7 +49,7 @@ func (a commands) userCreate() *cobra.Command {
 			})
 		}}
 	pathVar(cmd, &u.Path)
-	tagVar(cmd, &u.Tags)
+	cli.TagVar(cmd, &u.Tags)
 	boundaryVar(cmd, &u.PermissionsBoundary)
 	cmd.Flags().StringArrayVar(&u.policies, "policy", nil, "`policy` to attach, such as LockstepAuditor; repeatable")
 	cmd.Flags().BoolVar(&u.accessKey, "access-key", false, "also create an access key, and print its secret once")

@@ -99,7 +99,7 @@ func (a commands) oidcCreate() *cobra.Command {
 		"not an https URL; these keys do not follow the issuer's rotations")
 	f.StringArrayVar(&r.ThumbprintList, "thumbprint", nil, "SHA-1 certificate thumbprint, which Lockstep stores but "+
 		"does not check; repeatable")
-	tagVar(cmd, &r.Tags)
+	cli.TagVar(cmd, &r.Tags)
 	var signIn signInFlags
 	signIn.define(cmd)
 	_ = cmd.MarkFlagRequired("client-id")

@@ -53,7 +53,7 @@ fails if the claim is missing, is a list, or contains a slash or wildcard.`,
 	f.StringVar(&r.Description, "description", "", "description of the role")
 	f.DurationVar(&longest, "max-session", 0, "maximum session duration, 1h to 12h (default 1h)")
 	pathVar(cmd, &r.Path)
-	tagVar(cmd, &r.Tags)
+	cli.TagVar(cmd, &r.Tags)
 	boundaryVar(cmd, &r.PermissionsBoundary)
 	var web trustFlags
 	web.define(cmd)

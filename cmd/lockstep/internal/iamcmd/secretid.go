@@ -122,7 +122,6 @@ var secretIDAssignment = regexp.MustCompile(`(?i)secret[_-]?id[ \t]*=`)
 
 // secretIDIn returns the secret id in a file. An id may contain "=", so only the variable's name marks a .env file.
 func (a commands) secretIDIn(file []byte) (kms.SensitiveString, error) {
-	variables, err := envfile.Parse(file)
 	if !secretIDAssignment.Match(file) {
 		id := bytes.TrimSpace(file)
 		if bytes.ContainsAny(bytes.TrimRight(id, "="), "=\n") {
@@ -131,12 +130,14 @@ func (a commands) secretIDIn(file []byte) (kms.SensitiveString, error) {
 		}
 		return kms.SensitiveString(id), nil
 	}
+	isID := func(name string) bool { return secretIDAssignment.MatchString(name + "=") }
+	variables, err := envfile.Parse(file, envfile.Options{Only: isID})
 	if err != nil {
 		return "", err
 	}
 	var ids []kms.SensitiveString
-	for name, value := range variables {
-		if value != "" && secretIDAssignment.MatchString(name+"=") {
+	for _, value := range variables {
+		if value != "" {
 			ids = append(ids, kms.SensitiveString(value))
 		}
 	}

@@ -51,7 +51,7 @@ credential_process = lockstep assume-role ROLE --session-name NAME --credential-
 	f.DurationVar(&o.duration, "duration", 0, "lifetime, from 15m to the role's maximum (default 1h)")
 	f.StringVar(&o.policyFile, "policy-file", "", "JSON file with a session policy, - for standard input")
 	f.StringArrayVar(&o.request.PolicyARNs, "policy-arn", nil, "managed policy to use as a session policy, repeatable")
-	tagVar(cmd, &o.request.Tags)
+	cli.TagVar(cmd, &o.request.Tags)
 	f.StringArrayVar(&o.request.TransitiveTagKeys, "transitive-tag", nil,
 		"name of a session tag (--tag) that persists through role chaining, repeatable")
 	f.StringVar(&o.request.ExternalID, "external-id", "", "external ID required by the trust policy")

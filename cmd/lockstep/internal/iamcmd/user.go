@@ -29,10 +29,6 @@ func pathVar(cmd *cobra.Command, path *string) {
 	cmd.Flags().StringVar(path, "path", "", "path in the ARN; must begin and end with / (default /)")
 }
 
-func tagVar(cmd *cobra.Command, tags *map[string]string) {
-	cmd.Flags().StringToStringVar(tags, "tag", nil, "tag as NAME=VALUE, repeatable")
-}
-
 func boundaryVar(cmd *cobra.Command, boundary *string) {
 	cmd.Flags().StringVar(boundary, "boundary", "", "managed policy to use as the permissions boundary")
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -46,8 +45,6 @@ a scope (a named set of KMIP objects).
 		switch {
 		case allow.IsKeyAction(q.Action):
 			err = adviseOnArguments(err, q)
-		case phrase.IsOlderNode(err, ""):
-			answer, err = a.simulateEveryone(cmd.Context(), q)
 		case kms.CodeOf(err) == kms.CodeAccessDenied:
 			if simulated, failed := a.simulateEveryone(cmd.Context(), q); kms.CodeOf(failed) != kms.CodeAccessDenied {
 				answer, err = simulated, failed

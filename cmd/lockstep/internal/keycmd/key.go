@@ -102,7 +102,7 @@ func (a commands) create() *cobra.Command {
 	f.StringVar(&r.XksKeyID, "xks-key-id", "", "ID of an AES-256 key at the external key store's XKS proxy")
 	cmd.MarkFlagsRequiredTogether("custom-key-store-id", "xks-key-id")
 	f.BoolVar(&r.MultiRegion, "multi-region", false, "create a multi-Region primary key")
-	f.StringToStringVar(&r.Tags, "tag", nil, "tag as `NAME=VALUE`, repeatable")
+	cli.TagVar(cmd, &r.Tags)
 	f.StringVar(&policyFile, "policy", "", "JSON file with the key policy (default: defer to the account's identity policies)")
 	lockoutFlag(cmd, &r.BypassPolicyLockoutSafetyCheck)
 	return cli.Calls(a.WriteFlags(cmd), "CreateKey")
@@ -292,7 +292,7 @@ has its own policy and tags.
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.Description, "description", "", "description of the replica")
-	f.StringToStringVar(&r.Tags, "tag", nil, "tag as NAME=VALUE, repeatable")
+	cli.TagVar(cmd, &r.Tags)
 	f.StringVar(&policyFile, "policy", "", "JSON file with the replica's policy (default: defer to the account's identity policies)")
 	lockoutFlag(cmd, &r.BypassPolicyLockoutSafetyCheck)
 	return cli.Calls(a.WriteFlags(cmd), "ReplicateKey")

@@ -23,7 +23,7 @@ import (
 type keyFile struct {
 	material kms.Sensitive // PKCS #8, or else the bytes of a symmetric key
 	spec     kms.KeySpec   // the spec of a private key; empty for anything else
-	warning  string        // why the material may differ from what the user means
+	doubt    error         // why the material may differ from what the user means
 }
 
 // checkSize refuses bytes that no key spec takes.
@@ -54,7 +54,7 @@ func parseKeyFile(file []byte) (keyFile, error) {
 		k, err = parseText(file)
 	}
 	if err == errOtherForm {
-		return keyFile{material: file, warning: rawWarning(file)}, nil
+		return keyFile{material: file, doubt: checkUnambiguous(file)}, nil
 	}
 	return k, err
 }
@@ -117,7 +117,10 @@ func parseText(file []byte) (keyFile, error) {
 		return keyFile{}, errors.New("the file contains an OpenPGP key or message, which Lockstep does not read")
 	case has("-----BEGIN "):
 		k, err := parsePEM(file, content)
-		k.warning = severalKeysWarning(content)
+		if hasSeveralKeys(content) {
+			k.doubt = errors.New("the file contains more than one private key: put the one to import into a file of " +
+				"its own")
+		}
 		return k, err
 	case has("PuTTY-User-Key-File-"):
 		return keyFile{}, throughPuttygen("a private key in PuTTY's format")

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -84,13 +85,13 @@ func FuzzKeyFile(f *testing.F) {
 	})
 }
 
-func TestKeyImportWarnsOfAmbiguousFiles(t *testing.T) {
+func TestKeyImportDoubtsAmbiguousFiles(t *testing.T) {
 	der, forms := keyForms(t)
 	key := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	const (
 		phrase  = "correct horse, battery and staple"
 		several = "more than one private key"
-		extra   = "including any line endings"
+		extra   = "without line endings"
 	)
 	random := strings.Repeat("\xff\x00", 16)
 	for name, tt := range map[string]struct{ file, want string }{
@@ -113,15 +114,15 @@ func TestKeyImportWarnsOfAmbiguousFiles(t *testing.T) {
 		"a byte-order mark":        {"\ufeff" + phrase, extra},
 		"UTF-16":                   {"\xff\xfe" + strings.Repeat("a\x00!\x00", 16), extra},
 		"JSON":                     {`{"secret": "` + phrase + `"}`, extra},
-		"a no-break space":         {"a\u00a0" + phrase, "non-ASCII"},
+		"a no-break space":         {"a\u00a0" + phrase, ""},
 		"a variable":               {"KEY=" + phrase, extra},
 		"random bytes":             {random, ""},
 		"random bytes, last is LF": {random[1:] + "\n", ""},
 		"random bytes and CRLF":    {random + "\r\n", extra},
 	} {
 		k, err := parseKeyFile([]byte(tt.file))
-		if err != nil || !strings.Contains(k.warning, tt.want) || (k.warning == "") != (tt.want == "") {
-			t.Errorf("%s: got %q, %v, want %q", name, k.warning, err, tt.want)
+		if err != nil || !strings.Contains(fmt.Sprint(k.doubt), tt.want) || (k.doubt == nil) != (tt.want == "") {
+			t.Errorf("%s: got %q, %v, want %q", name, k.doubt, err, tt.want)
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -82,9 +81,6 @@ func (a commands) retire(cmd *cobra.Command, r *kms.RetireKeyVersionsRequest, co
 	retire := func(c *client.Client, ctx context.Context, r *kms.RetireKeyVersionsRequest, o ...client.Option) (
 		*kms.KeyAnswer, error) {
 		answer, err := c.RetireKeyVersions(ctx, r, o...)
-		if phrase.IsOlderNode(err, "") {
-			return nil, errors.New("nothing was retired, because the node predates release 8: use an upgraded node")
-		}
 		if err == nil {
 			a.remarkRetired(was, &answer.Key, cmd.Flag("wait").Value.String())
 		}

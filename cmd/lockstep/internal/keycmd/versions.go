@@ -112,7 +112,7 @@ was last used, in these rows:
   REQUESTED      a Vault client chose it with key_version
   REFUSED        a call failed because the version was retired
 
-That part goes to standard error, and needs the permission kms:GetKeyLastUsage.
+That part needs the permission kms:GetKeyLastUsage.
 A node forgets these uses when it is sealed or stops, and reading a secret does
 not count.
 
@@ -144,14 +144,14 @@ not count.
 
 		parts := func(l *rotationsWithUses) (*[]kms.RotationEntry, *string) { return &l.Rotations, &l.NextMarker }
 		err := cli.List(cmd.Context(), a.App, list, r, page, parts, printRotations)
-		if err == nil && uses != nil {
-			a.PrintNotes(func(w io.Writer) {
-				fmt.Fprintln(w)
-				uses.print(w, func(kms.VersionUse) bool { return true })
-				fmt.Fprintln(w, mayProtectData)
-			})
+		if err != nil || uses == nil || a.WantsJSON() {
+			return err
 		}
-		return err
+		return a.Print(uses, func(w io.Writer) {
+			fmt.Fprintln(w)
+			uses.print(w, func(kms.VersionUse) bool { return true })
+			fmt.Fprintln(w, mayProtectData)
+		})
 	}
 	return cli.Calls(cmd, "ListKeyRotations", "GetKeyLastUsage")
 }

@@ -23,8 +23,17 @@ var Args = cli.Between(0, 32)
 // Read reads key shares from the arguments, a hidden prompt or standard input. It returns at least one share,
 // without duplicates.
 func Read(a *cli.App, args []string) ([]kms.SensitiveString, error) {
+	given, err := ReadText(a, args)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(given)
+}
+
+// ReadText returns the text in which Read looks for shares.
+func ReadText(a *cli.App, args []string) (kms.SensitiveString, error) {
 	if len(args) > 0 {
-		return parseShares(strings.Join(args, "\n"))
+		return kms.SensitiveString(strings.Join(args, "\n")), nil
 	}
 	var raw []byte
 	var err error
@@ -34,15 +43,15 @@ func Read(a *cli.App, args []string) ([]kms.SensitiveString, error) {
 		raw, err = a.ReadInput("")
 	}
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	defer clear(raw)
 	shares, err := text.Decode(raw)
 	if err != nil {
-		return nil, fmt.Errorf("standard input %w", err)
+		return "", fmt.Errorf("standard input %w", err)
 	}
 	defer clear(shares)
-	return parseShares(string(shares))
+	return kms.SensitiveString(shares), nil
 }
 
 // prompt asks until it has no share that is too short. If the command ended after a stray Enter or after the first line
@@ -75,11 +84,12 @@ func prompt(a *cli.App) ([]byte, error) {
 	}
 }
 
-func parseShares(given string) (all []kms.SensitiveString, err error) {
-	if strings.Contains(given, "-----BEGIN AGE ENCRYPTED FILE-----") {
+// Parse returns the shares in a text.
+func Parse(given kms.SensitiveString) (all []kms.SensitiveString, err error) {
+	if strings.Contains(string(given), "-----BEGIN AGE ENCRYPTED FILE-----") {
 		return nil, errors.New("this share is still encrypted: run 'age --decrypt --identity KEY FILE'")
 	}
-	for _, share := range sharetext.Split(given) {
+	for _, share := range sharetext.Split(string(given)) {
 		all = append(all, kms.SensitiveString(share))
 	}
 	if len(all) == 0 {

@@ -84,8 +84,8 @@ Run the command again after an interruption or a change in Vault. Each run
 updates the keys and secrets that were copied earlier, unless they have since
 been modified in Lockstep. A value that was removed from Vault is soft-deleted
 in Lockstep, but never destroyed. The exit status is 1 if something could not be
-migrated, if a copy differs from Vault, or if a policy of the token filters the
-listings.
+read or migrated, if a copy differs from Vault, or if a policy of the token
+filters the listings. If the token may read only some mounts, use --only.
 
 The following are reported, but do not change the exit status:
 
@@ -100,7 +100,7 @@ The following cause exit status 1 only with the flags shown:
 
 - --draft or --verify: policies and roles that cannot be reproduced exactly
 - --verify: missing or different roles, policies, secret IDs and namespaces
-- --only or --verify: items that you lack permission to read or copy`,
+- --only or --verify: earlier copies that could not be compared with Vault`,
 		Example: `  lockstep migrate vault --dry-run --draft access.sh
   lockstep migrate vault
   lockstep migrate vault --verify

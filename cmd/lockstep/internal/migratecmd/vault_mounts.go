@@ -60,7 +60,7 @@ func (r *vaultRun) readKVConfig(ctx context.Context, m *kvMigration) (config kvC
 		return config
 	}
 	if err := m.server.get(ctx, "config", &config); err != nil {
-		r.report.addGap("The settings of %s/ are not copied: %s", m.server.mount, cli.OneLine(err))
+		r.report.addDifference("The settings of %s/ are not copied: %s", m.server.mount, cli.OneLine(err))
 		return kvConfig{MaxVersions: maxSecretVersions}
 	}
 	if config.MaxVersions > maxSecretVersions {
@@ -181,14 +181,14 @@ func (r *vaultRun) findEntries(ctx context.Context, m *kvMigration, part string)
 	paths, err := r.findInFolder(ctx, m, path+"/")
 	switch {
 	case vaultStatus(err) == http.StatusForbidden:
-		r.report.addGap("Folder %s/ is NOT copied, because the token lacks permission to list it.", m.name(path))
+		r.report.addDifference("Folder %s/ is NOT copied, because the token lacks permission to list it.", m.name(path))
 	case err != nil, isFolder && paths != nil:
 		return paths, err
 	}
 	there, value, err := m.describe(ctx, path)
 	clear(value)
 	if vaultStatus(err) == http.StatusForbidden && paths != nil {
-		r.report.addGap("Entry %s is NOT copied, because the token lacks permission to read it.", m.name(path))
+		r.report.addDifference("Entry %s is NOT copied, because the token lacks permission to read it.", m.name(path))
 		return paths, nil
 	}
 	if there == nil && err == nil {

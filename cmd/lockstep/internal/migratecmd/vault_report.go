@@ -47,8 +47,8 @@ func (r *vaultReport) addDifference(format string, args ...any) {
 	r.Differences = append(r.Differences, fmt.Sprintf(format, args...))
 }
 
-// addGap names something that the run was not allowed to look at. Moving with narrow rights is no failure, so it is
-// a warning, unless --only has asked for it, or --verify is to vouch for it.
+// addGap names a comparison with earlier runs that could not be made. Nothing is left uncopied, so it is a warning,
+// unless --only has asked for it, or --verify is to vouch for it.
 func (r *vaultReport) addGap(format string, args ...any) {
 	r.gaps = append(r.gaps, fmt.Sprintf(format, args...))
 }

@@ -74,7 +74,8 @@ func (r *vaultRun) listMounts(ctx context.Context) (map[string]vaultMountEntry, 
 		return nil, err
 	}
 	if r.only == nil {
-		r.report.addGap("The token cannot read sys/mounts, so only mounts in which it has permissions were found.")
+		r.report.addDifference("The token cannot read sys/mounts, so only mounts in which it has permissions were " +
+			"found. If those are all that you need, name them with --only.")
 	}
 	return own.Secret, nil
 }
@@ -86,7 +87,7 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 		if err := r.moveKeys(ctx, r.newMigration(kms.TransitMount, kms.TransitMount), nil); err != nil {
 			return err
 		}
-		r.report.addGap("Only transit/ was checked, because the Vault mounts could not be listed: %s",
+		r.report.addDifference("Only transit/ was checked, because the Vault mounts could not be listed: %s",
 			cli.OneLine(err))
 		return nil
 	} else if err != nil {
@@ -155,24 +156,17 @@ func selectParts(mounts map[string]vaultMountEntry, only []string) (map[string][
 	return parts, nil
 }
 
-// keysOnlyCodes are the refusals of a mount by a cluster that can take only the keys of transit/, or from a caller who
-// may bring only those. Scripts for release 2 meet them, and must not fail.
-var keysOnlyCodes = []kms.Code{kms.CodeLevelNotTaken, kms.CodeAccessDenied, kms.CodeNotFound}
-
 func (r *vaultRun) moveMount(ctx context.Context, mount string, entry vaultMountEntry, parts []string) {
 	move := r.moveKVMount
 	if entry.engine() == vaultdraft.Transit {
 		move = r.moveTransitMount
 	}
-	switch err := move(ctx, mount, entry, parts); {
-	case err == nil, ctx.Err() != nil:
-	case vaultStatus(err) == http.StatusForbidden && r.only == nil && mount != kms.TransitMount:
-		// A token that was made for some mounts is no reason to fail.
-		r.report.addGap("%s/ is NOT copied, because the token lacks permission to list it.", mount)
-	case slices.Contains(keysOnlyCodes, kms.CodeOf(err)) && r.only == nil && mount != kms.TransitMount:
-		r.report.addGap("%s/ is NOT copied: %s", mount, cli.OneLine(err))
-	default:
-		r.report.FailedMounts = append(r.report.FailedMounts, vaultMountFailure{mount, cli.OneLine(err)})
+	if err := move(ctx, mount, entry, parts); err != nil && ctx.Err() == nil {
+		why := cli.OneLine(err)
+		if r.only == nil && (vaultStatus(err) == http.StatusForbidden || kms.CodeOf(err) == kms.CodeAccessDenied) {
+			why += "; add the permission, or name the other mounts with --only"
+		}
+		r.report.FailedMounts = append(r.report.FailedMounts, vaultMountFailure{mount, why})
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
@@ -50,6 +51,9 @@ func printSealStatus(w io.Writer, s client.SealStatus) {
 		}
 		if s.ExpiresAt != nil {
 			cli.Row(w, "EXPIRES", *s.ExpiresAt)
+		}
+		if s.Expired > 0 {
+			cli.Row(w, "EXPIRED", status.DescribeExpired(s.Expired))
 		}
 	}
 }

@@ -3,6 +3,7 @@ package operatorcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,7 +78,11 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 	if to != c && a.CanAsk() {
 		a.Say("The share goes to " + s.target.Name + ", which is sealed.")
 	}
-	shares, err := keyshares.Read(a.App, args)
+	given, err := keyshares.ReadText(a.App, args)
+	if err != nil {
+		return err
+	}
+	shares, err := keyshares.Parse(given)
 	if err != nil {
 		return err
 	}
@@ -87,7 +92,7 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 		result.UnsealAnswer, err = keyshares.Submit(ctx, to, r, shares)
 		done()
 	} else {
-		err = a.checkShares(ctx, to, r, shares, &result)
+		err = a.checkShares(ctx, to, r, shares, sharetext.HasCommentedShare(string(given)), &result)
 	}
 	if err != nil {
 		return err
@@ -106,15 +111,14 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 
 // checkShares submits every share to an unsealed node, which only verifies it. It returns the first error.
 func (a commands) checkShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
-	shares []kms.SensitiveString, result *unsealResult) (first error) {
-	const garbled = "Some text begins like a key share, but has many characters that no share has. It was not checked."
-	hasGarbled := slices.ContainsFunc(shares[1:], func(word kms.SensitiveString) bool {
-		return sharetext.IsGarbled(string(word))
-	})
-
+	shares []kms.SensitiveString, hasCommented bool, result *unsealResult) (first error) {
 	// The saved output of init has other words too.
-	isOther := func(word kms.SensitiveString) bool { return !sharetext.Resembles(string(word)) }
-	shares = append(shares[:1], slices.DeleteFunc(shares[1:], isOther)...)
+	isOther := func(word kms.SensitiveString) bool { return !sharetext.MayBeShare(string(word)) }
+	if likely := slices.DeleteFunc(slices.Clone(shares), isOther); len(likely) > 0 {
+		shares = likely
+	} else {
+		shares = shares[:1] // The node says what is wrong with it.
+	}
 
 	var verdicts []string
 	for i, share := range shares {
@@ -133,18 +137,16 @@ func (a commands) checkShares(ctx context.Context, c *client.Client, r client.Un
 		verdicts = append(verdicts, fmt.Sprintf("Entry %d is share %d, and is valid.", i+1, number))
 	}
 
-	if first != nil && len(shares) > 1 {
+	if first == nil && hasCommented {
+		first = errors.New("a key share after a # is a comment, and was not checked: remove the # or the share")
+	}
+	if first != nil && (len(shares) > 1 || hasCommented) {
 		for _, verdict := range verdicts {
 			a.Say(verdict)
 		}
 		if rest := len(shares) - len(verdicts); rest > 0 {
 			a.Say("Not checked: " + text.Count(rest, "entry") + ".")
 		}
-	}
-	if hasGarbled && first != nil {
-		a.Say(garbled) // A command that fails prints no warnings.
-	} else if hasGarbled {
-		a.Warn(garbled)
 	}
 	return first
 }

@@ -149,6 +149,9 @@ func (r unsealResult) print(w io.Writer) {
 	}
 	if len(r.StillSealed) > 0 {
 		cli.Row(w, "STILL SEALED", strings.Join(r.StillSealed, ", "))
+		if !r.Sealed && r.Expired > 0 {
+			cli.Row(w, "EXPIRED", status.DescribeExpired(r.Expired))
+		}
 	}
 }
 

@@ -22,7 +22,6 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/allowcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
-	"github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -57,7 +56,7 @@ standard input or in a file. The new version contains only the fields that you
 specify. To keep the secret's other fields, use 'lockstep secret patch'.
 
   FIELD=TEXT   a literal value, visible in the shell history and in 'ps'
-  FIELD=@FILE  the contents of FILE; use \@ for a value that begins with @
+  FIELD=@FILE  the exact UTF-8 text of FILE; use \@ for a value beginning with @
   FIELD=-      standard input (a trailing newline is kept), or a hidden prompt,
                where you can also paste several lines
 
@@ -183,8 +182,6 @@ and KMIP objects also count toward the account's storage limit.`,
 		case err == nil:
 			maps.Copy(sizes, answer.SizesKiB)
 			answer.SizesKiB = sizes
-		case phrase.IsOlderNode(err, "sizes"):
-			err = fmt.Errorf("%w: --sizes requires nodes that run release 7 or later", err)
 		case kms.CodeOf(err) != kms.CodeAccessDenied:
 		case r.Prefix == "" || strings.HasSuffix(r.Prefix, "/"):
 			err = fmt.Errorf("%w. To see the folders that you can use, run 'lockstep access show'", err)

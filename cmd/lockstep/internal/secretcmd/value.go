@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/envfile"
 	"github.com/lockstep-kms/lockstep/internal/jsoncheck"
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -31,12 +30,13 @@ func (a commands) readValue(file string) (kms.Sensitive, error) {
 		return nil, err
 	}
 	if err := jsoncheck.Object(value); err != nil {
-		if found, _ := envfile.Parse(value); len(found) > 0 {
+		found, envErr := envfile.Parse(value, envfile.Options{})
+		if _, isEnv := errors.AsType[*envfile.ValueError](envErr); isEnv || len(found) > 0 {
 			return nil, errors.New("the value is not JSON; for NAME=VALUE lines, use --env-file")
 		}
 		return nil, fmt.Errorf("the value %w", err)
 	}
-	return value, nil
+	return value, envfile.CheckNotResponse(value)
 }
 
 // valueOfFields makes a secret's value of arguments in the form FIELD=VALUE. Its errors quote no value, and no argument
@@ -52,10 +52,9 @@ func (a commands) valueOfFields(args []string) (kms.Sensitive, error) {
 		if !utf8.ValidString(arg) {
 			return nil, fmt.Errorf("argument %d after NAME is not UTF-8: set the terminal or the script to UTF-8", i+1)
 		}
-		if looksLikeValue(name, value) { // Earlier releases accept it.
-			a.Warn(fmt.Sprintf("Warning: argument %d after NAME looks like a value without FIELD=. The text before "+
-				"its first = became a field name, which messages may show. To correct that, run 'lockstep secret "+
-				"patch NAME FIELD=VALUE --remove TEXT'.", i+1))
+		if looksLikeValue(name, value) {
+			return nil, cli.UsageErrorf("argument %d after NAME looks like a value without FIELD=. If the text "+
+				"before its first = is the field's name, write the fields as JSON, and use --in", i+1)
 		}
 		if _, twice := fields[name]; twice {
 			return nil, cli.UsageErrorf("the field %q is given twice", name)
@@ -87,7 +86,8 @@ var base64Key = regexp.MustCompile(`^[A-Za-z0-9+/]{27,}$`)
 
 // looksLikeValue reports whether an argument that was split at its first "=" is a URL, a JSON object or padded base64.
 func looksLikeValue(name, value string) bool {
-	isBase64 := value == "=" || (value == "" && base64Key.MatchString(name))
+	isKey := base64Key.MatchString(name) && strings.ContainsAny(name, "0123456789+/")
+	isBase64 := (value == "=" && len(name)%4 == 2) || (value == "" && len(name)%4 == 3 && isKey)
 	return isBase64 || strings.Contains(name, "://") || name[0] == '{'
 }
 
@@ -112,15 +112,12 @@ func (a commands) fieldValue(name, given string) (string, error) {
 	if len(raw) == 0 { // Most likely, the program that was to write the value has failed.
 		return "", errors.New("the input is empty; use FIELD= for an empty value")
 	}
-	value, err := text.Decode(raw)
-	defer clear(value)
-	if err == nil {
-		err = jsoncheck.UTF8(value)
+	if !utf8.Valid(raw) || bytes.IndexByte(raw, 0) >= 0 || bytes.HasPrefix(raw, []byte("\uFEFF")) {
+		return "", errors.New("the value is binary, is not UTF-8, or begins with a byte order mark. To keep its " +
+			"exact bytes, store it in base64. To store it as text, convert it first: 'iconv -f UTF-16 -t UTF-8' " +
+			"for UTF-16, or 'tail -c +4' for UTF-8 with that mark")
 	}
-	if err != nil {
-		return "", fmt.Errorf("the value %w, or store binary data in base64", err)
-	}
-	return string(value), nil
+	return string(raw), nil
 }
 
 // readField reads a file, or standard input for "-". A terminal does not show the value.
@@ -160,25 +157,16 @@ func (a commands) valueOfEnvFile(e *envFlags, args []string) (kms.Sensitive, err
 		return nil, err
 	}
 	defer clear(raw)
-	found, err := envfile.Read(raw, e.expand)
-	if err != nil {
+	fields, err := envfile.Parse(raw, envfile.Options{Expand: e.expand})
+	if refused, ok := errors.AsType[*envfile.ValueError](err); ok {
+		return nil, fmt.Errorf("--env-file is ambiguous in the fields %s: %w", envfile.List(refused.Fields), err)
+	} else if err != nil {
 		return nil, fmt.Errorf("--env-file: %w", err)
 	}
-	if len(found.Fields) == 0 { // Most likely, the program that was to write the file has failed.
+	if len(fields) == 0 { // Most likely, the program that was to write the file has failed.
 		return nil, errors.New("--env-file has no NAME=VALUE lines; nothing was written")
 	}
-	if len(found.Unexpanded) > 0 {
-		remedy := "To resolve them from earlier lines, repeat the command with --expand."
-		if e.expand {
-			remedy = "--expand does not read the environment, so define each name in an earlier line."
-		}
-		a.Warn("Warning: references to variables were stored as text in the fields " +
-			envfile.List(found.Unexpanded) + ". " + remedy + " If the text is intended, put it in single quotes.")
-	}
-	if len(found.UnlikeCompose) > 0 {
-		a.Warn("Warning: " + envfile.ComposeWarning(envfile.List(found.UnlikeCompose)))
-	}
-	value := envfile.Encode(found.Fields)
+	value := envfile.Encode(fields)
 	a.warnOfRun(nil, value)
 	return value, nil
 }

@@ -96,6 +96,9 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if a.HasIdentity() && (d.rejected || (blocked == nil && d.members == nil && d.loginFails(ctx))) {
 		r.Warn(status.CredentialsRejected, cli.LostCredentialAdvice)
 	}
+	if blocked == nil {
+		d.describeDeletions(ctx)
+	}
 	judgeChecklist(r, d.members)
 	if d.rootKeyUse != "" {
 		r.Warn(status.RootKey, d.rootKeyUse)

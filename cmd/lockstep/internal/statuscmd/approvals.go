@@ -76,7 +76,7 @@ func judgeRetention(ctx context.Context, d *doctor) error {
 		d.Report.Warn(status.UnapprovedRetention, strings.Join(mounts, ", "))
 	}
 	if list.Exceptions.Count > len(list.Exceptions.Items) {
-		return errors.New("there are too many exceptions to list")
+		d.Report.Skip("further mounts that destroy without approval", "there are too many exceptions to list")
 	}
 	return nil
 }

@@ -21,25 +21,25 @@ var checks = []struct {
 
 	needsMembers bool
 	ownAccount   bool // It sees only the caller's account.
-	optional     bool // --production passes without it. New checks set this, so that existing scripts keep passing.
+	optional     bool // --production passes without it.
 }{
 	{name: "voters and fault tolerance", run: judgeMembers},
 	{name: "members that are missing from --addr", run: judgeUnasked, needsMembers: true, optional: true},
 	{name: "auto-unseal keys that were left behind", run: judgeUnsealKeys, needsMembers: true},
 	{name: "whether the audit files can be read", run: judgeTrails, needsMembers: true},
-	{name: "unfinished rekeys", run: plain(judgeRekey), optional: true},
+	{name: "unfinished rekeys", run: plain(judgeRekey)},
 	{name: "whether the key shares are still available", run: plain(judgeShares)},
 	{name: "whether every key can be managed", run: judgeLockedKeys},
-	{name: "disks and certificates in the cluster status", run: judgeCollected, optional: true},
-	{name: "saved states of unmerged nodes", run: judgeReplaced, optional: true},
-	{name: "usage of each limit", run: judgeLimits, optional: true},
-	{name: "client connections", run: judgeConnections, optional: true},
-	{name: "throttled requests", run: judgeThrottling, optional: true},
-	{name: "settings and partitions", run: judgeSettings, optional: true},
-	{name: "failing callers", run: judgeCallers, optional: true},
-	{name: "pending approvals", run: judgeApprovals, optional: true},
-	{name: "mounts that destroy without approval", run: judgeRetention, optional: true},
-	{name: "trust policies", run: plain(judgeTrust), optional: true, ownAccount: true},
+	{name: "disks and certificates in the cluster status", run: judgeCollected},
+	{name: "saved states of unmerged nodes", run: judgeReplaced},
+	{name: "usage of each limit", run: judgeLimits},
+	{name: "client connections", run: judgeConnections},
+	{name: "throttled requests", run: judgeThrottling},
+	{name: "settings and partitions", run: judgeSettings},
+	{name: "failing callers", run: judgeCallers},
+	{name: "pending approvals", run: judgeApprovals},
+	{name: "mounts that destroy without approval", run: judgeRetention},
+	{name: "trust policies", run: plain(judgeTrust), ownAccount: true},
 	{name: rootKeyCheck, run: judgeRootKey, ownAccount: true},
 }
 

@@ -219,7 +219,7 @@ func printReport(w io.Writer, r *status.Report) {
 	if advice := r.MergeAdvice(); advice != "" {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(cli.Wrap("Lost changes: "+cli.Cell(advice), 80), "\n"))
 	}
-	for _, gap := range status.GrowthGaps(r.Unchecked) {
+	for _, gap := range r.GrowthGaps() {
 		fmt.Fprintf(w, "\n? not checked: %s\n", gap)
 	}
 	if hidden {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -100,12 +101,15 @@ func TestWarnings(t *testing.T) {
 	}{
 		"no answer": {change: func(n *status.Node) { n.Health, n.Error = nil, "refused" },
 			want: "http://node-0 is not responding: refused"},
-		"sealed":      {change: func(n *status.Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
-		"reason":      {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
-		"warned":      {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
-		"warned once": {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *status.Node) { n.Health.Warning = "the peer certificate ends" }, "node-0: the peer certificate ends"},
-		"no changes":  {change: func(n *status.Node) { n.Health.CanWrite = false }, want: "no node accepts writes"},
-		"no backup":   {change: func(n *status.Node) { n.Health.Backup = &ceremony.BackupAnswer{OverdueSeconds: 7200} }, want: "node-0: a backup is overdue by 2h0m0s"},
+		"sealed": {change: func(n *status.Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
+		"reason": {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
+		"warned": {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
+		"warned once": {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *status.Node) {
+			n.Health.Warnings = &[]wire.NodeWarning{{Code: wire.WarningCertificateExpiry,
+				Text: "the peer certificate ends"}}
+		}, "node-0: the peer certificate ends"},
+		"no changes": {change: func(n *status.Node) { n.Health.CanWrite = false }, want: "no node accepts writes"},
+		"no backup":  {change: func(n *status.Node) { n.Health.Backup = &ceremony.BackupAnswer{OverdueSeconds: 7200} }, want: "node-0: a backup is overdue by 2h0m0s"},
 		"backup fails": {change: func(n *status.Node) {
 			n.Health.Backup = &ceremony.BackupAnswer{OverdueSeconds: 7200, Failure: "no space"}
 		}, want: "node-0: the last backup failed: no space"},

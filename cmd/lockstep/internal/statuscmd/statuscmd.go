@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -58,6 +59,10 @@ func queryNode(ctx context.Context, a *cli.App, c *client.Client, addr string) s
 	}
 	if err != nil {
 		n.Error = cli.OneLine(err)
+		if q, err := http.NewRequest(http.MethodGet, addr, nil); err == nil {
+			via, _ := http.ProxyFromEnvironment(q)
+			n.Proxied = via != nil
+		}
 		return n
 	}
 	a.NoteLevels(health.Level)
