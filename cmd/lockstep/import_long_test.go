@@ -79,8 +79,8 @@ func TestImportOfRealKeyFiles(t *testing.T) {
 		"PuTTY, passphrase": {ed, ed25519SSH + `; cut -d' ' -f2 "$F.pub" | base64 -d | tail -c 32 > own.pub
 			puttygen "$F" -P --new-passphrase pass --ppk-param version=2 -o ppk; mv ppk "$F"`, advised},
 		"ssh.com": {rsa, openSSH + `; puttygen "$F" -O private-sshcom -o com; mv com "$F"`, advised},
-		"hex":     {"SYMMETRIC_DEFAULT", `xxd -p -c 32 $K > "$F"`, advised},
-		"base64":  {"SYMMETRIC_DEFAULT", `base64 $K > "$F"`, advised},
+		"hex":     {"SYMMETRIC_DEFAULT", `xxd -p -c 32 $K > "$F"`, "--encoding hex"},
+		"base64":  {"SYMMETRIC_DEFAULT", `base64 $K > "$F"`, "--encoding base64"},
 		"newline": {"SYMMETRIC_DEFAULT", `echo | cat $K - > "$F"`, advised},
 
 		"three primes": {rsa, `openssl genrsa -primes 3 -out "$F" 2048`, "RSA key with 3 primes"},

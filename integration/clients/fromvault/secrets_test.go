@@ -123,7 +123,7 @@ func TestMoveKeepsAsManyVersionsAsVault(t *testing.T) {
 	}
 }
 
-func TestRightsForKeysAreEnoughToSucceed(t *testing.T) {
+func TestRightsForKeysAreEnoughForOnlyTheKeys(t *testing.T) {
 	s := newServer(t)
 	s.mountKV(t, "refused", "2")
 	s.create(keysutil.PolicyRequest{Name: "narrow"}, 1)
@@ -133,7 +133,7 @@ func TestRightsForKeysAreEnoughToSucceed(t *testing.T) {
 		key=$(lockstep access-key create mover -o json --wait all)
 		export LOCKSTEP_ACCESS_KEY_ID=$(jq -r '..|.access_key_id?|strings' <<<"$key")
 		export LOCKSTEP_SECRET_ACCESS_KEY=$(jq -r '..|.secret_access_key?|strings' <<<"$key")
-		lockstep migrate vault; ! lockstep migrate vault --only refused`, "1 moved", "refused/ is NOT copied:")
+		if lockstep migrate vault; then exit 1; fi; lockstep migrate vault --only transit`, "1 moved", "with --only")
 }
 
 func TestTransitMountsKeepTheirPaths(t *testing.T) {
@@ -144,8 +144,8 @@ func TestTransitMountsKeepTheirPaths(t *testing.T) {
 	s.intercept(func(w http.ResponseWriter, r *http.Request) bool {
 		return strings.HasPrefix(r.URL.Path, "/v1/hidden/") && refuse(w, http.StatusForbidden, "permission denied")
 	})
-	s.run(t, true, "lockstep migrate vault", "pay/transit/same aes256-gcm96 2 moved, tested", "116 characters longer",
-		"hidden/ is NOT copied")
+	s.run(t, false, "lockstep migrate vault", "pay/transit/same aes256-gcm96 2 moved, tested", "116 characters longer",
+		"1 mount could not be migrated", "name the other mounts with --only")
 	s.run(t, false, "lockstep migrate vault --only hidden", "permission denied")
 	s.run(t, false, "lockstep migrate vault --only typo", "is not in a transit or KV mount")
 	for mount, p := range keys {

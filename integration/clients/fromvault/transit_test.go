@@ -112,6 +112,8 @@ func (v *transit) serve(r *http.Request) (object, error) {
 		return object{"keys": v.names()}, nil
 	case route == "PUT keys" && name == "import" && in.Type == "rsa-3072":
 		return nil, v.keys.ImportPolicy(ctx, keysutil.PolicyRequest{Storage: &v.storage, Name: path[1], KeyType: keysutil.KeyType_RSA3072}, []byte(in.PublicKey), rand.Reader)
+	case r.URL.Path == "/v1/sys/mounts":
+		return object{"transit/": object{"type": "transit"}}, nil
 	case route == "GET config":
 		return object{"disable_upsert": false}, nil
 	case route == "PUT keys" && name == "config":

@@ -87,8 +87,8 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 		if err := r.moveKeys(ctx, r.newMigration(kms.TransitMount, kms.TransitMount), nil); err != nil {
 			return err
 		}
-		r.report.addDifference("Only transit/ was checked, because the Vault mounts could not be listed: %s",
-			cli.OneLine(err))
+		r.report.addDifference("Only transit/ was checked, because the Vault mounts could not be listed (%s). "+
+			"If you need nothing else, name the keys in the command.", cli.OneLine(err))
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("cannot list Vault mounts: %w", err)
