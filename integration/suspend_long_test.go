@@ -65,7 +65,7 @@ func TestSuspendAfterUpgrade(t *testing.T) {
 	}
 	const suspend = "access suspend ann --yes --wait all"
 	r.wantText(false, suspend+" --addr "+c.Nodes[0].APIAddr, "Nothing was suspended", "every node on release 5")
-	r.wantText(false, suspend+" --addr "+c.Nodes[1].APIAddr, "did not run it", "older release")
+	r.wantText(false, suspend+" --addr "+c.Nodes[1].APIAddr, "nothing at this path", "older release")
 	want("", append(untraced, traced...)...)
 
 	upgrade(c.Nodes[1])

@@ -66,7 +66,8 @@ func TestGoClient(t *testing.T) {
 	if h, s := must(v.Sys().Health())(t), must(v.Sys().SealStatus())(t); h.Sealed || h.ClusterID == "" || s.T != 3 {
 		t.Errorf("health %+v, seal %+v", h, s)
 	}
-	login := must(v.Auth().Login(ctx, must(approle.NewAppRoleAuth(*key.AccessKeyId, &approle.SecretID{FromString: *key.SecretAccessKey}))(t)))(t)
+	secretID := &approle.SecretID{FromString: *key.SecretAccessKey}
+	must(v.Auth().Login(ctx, must(approle.NewAppRoleAuth(*key.AccessKeyId, secretID))(t)))(t)
 	if mounts := must(v.Sys().ListMounts())(t); mounts["transit/"].Type != "transit" {
 		t.Errorf("mounts %v", mounts)
 	}
@@ -81,7 +82,10 @@ func TestGoClient(t *testing.T) {
 		t.Errorf("another key: %v", err)
 	}
 
-	watcher := must(v.NewLifetimeWatcher(&api.LifetimeWatcherInput{Secret: login, Increment: 2}))(t)
+	// An access key is renewed as a token for as long as it is active.
+	v.SetToken(*key.AccessKeyId + "." + *key.SecretAccessKey)
+	renewed := must(v.Auth().Token().RenewSelf(2))(t)
+	watcher := must(v.NewLifetimeWatcher(&api.LifetimeWatcherInput{Secret: renewed, Increment: 2}))(t)
 	go watcher.Start()
 	defer watcher.Stop()
 	for renewals := 0; ; {
