@@ -146,7 +146,7 @@ func TestDoctorNamesKeysThatAreAboutToBeLost(t *testing.T) {
 	expectCommand(t, c, "doctor", false, "the imported material of key")
 
 	expectCommand(t, c, "key create --alias customers/17", false)
-	expectCommand(t, c, "key schedule-deletion customers/17 --yes", false)
+	expectCommand(t, c, "key schedule-deletion customers/17", false)
 	_, err := c.Client().Encrypt(background(t),
 		&kms.EncryptRequest{KeyID: "alias/customers/17", Plaintext: []byte("a")})
 	if kms.CodeOf(err) != kms.CodeInvalidState {

@@ -61,7 +61,7 @@ lockstep_unreadable_records 1
 		ofB, _ := b.Report()
 		members := voters("a", "b", "sealed", "silent")
 		members[2].Sealed = true
-		members[3].Healthy, members[3].Reason = false, "it is not responding"
+		members[3].Healthy, members[3].Silent, members[3].Reason = false, true, "it is not responding"
 		return a.Judge(members, nil, [][]byte{ofA, ofB, []byte("nonsense")})
 	}
 	judge(0, 10)

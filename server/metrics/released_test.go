@@ -27,6 +27,7 @@ func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 		Warnings:    []Warning{{"tls_reload", true}},
 		KMIPClients: []KMIPClient{{"1", "db", now, now}},
 		Scheduler:   []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
+		Expiries:     []Expiry{{"key", now}},
 		Approvals:    &ceremony.ApprovalStatus{},
 		Audit:        Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now},
 		Certificates: []Certificate{{"api", now, now}}, Disks: []Disk{{"data", 1, 2, 5, 6, 3, 4}},
