@@ -115,24 +115,24 @@ class Concurrency(Case):
 
     def test_fork(self):
         self.assertTrue(round_trip(0))
-        client._session.expires_at = 0
-        with client._login_lock:  # as if another thread were logging in
+        client._credentials._session.expires_at = 0
+        with client._credentials._login_lock:  # as if another thread were logging in
             children = multiprocessing.get_context("fork").Pool(2)
         with children:
             self.assertTrue(all(children.map_async(round_trip, range(50)).get(30)))
 
-        connection = client._nodes[0].idle[-1][0]
+        connection = client._cluster.nodes[0].idle[-1][0]
         self.assertTrue(round_trip(1))
-        self.assertIs(client._nodes[0].idle[-1][0], connection, "a child has used the parent's connection")
+        self.assertIs(client._cluster.nodes[0].idle[-1][0], connection, "a child has used the parent's connection")
 
     def test_forked_workers_choose_their_own_order(self):
         spread = Client([f"http://127.0.0.1:{port}" for port in range(1, 21)], session_token="t", spread="all")
-        parents = spread._order[:]
+        parents = spread._cluster._order[:]
         if (pid := os.fork()) == 0:
             try:
                 spread.call("GET", "no path")
             finally:
-                os._exit(spread._order == parents)
+                os._exit(spread._cluster._order == parents)
         self.assertEqual(os.waitpid(pid, 0)[1], 0)
 
     def test_write_after_the_node_closed_the_connection(self):
@@ -156,30 +156,30 @@ class Time(Case):
     def test_early_renewal(self):
         other = Client.from_env()
         other.encrypt("alias/app", b"a")
-        first = other._session.header
+        first = other._credentials._session.header
 
         with mock.patch("time.time", return_value=time.time() + 46 * 60):
             with mock.patch("builtins.open", side_effect=PermissionError) as opened:
                 other.encrypt("alias/app", b"a")
                 other.encrypt("alias/app", b"a")
-        self.assertEqual((opened.call_count, other._session.header), (1, first))
+        self.assertEqual((opened.call_count, other._credentials._session.header), (1, first))
 
         with mock.patch("time.time", return_value=time.time() + 55 * 60):
             other.encrypt("alias/app", b"a")
-        self.assertNotEqual(other._session.header, first)
+        self.assertNotEqual(other._credentials._session.header, first)
 
     def test_failed_node_regains_its_place(self):
         with socket.socket() as dead:
             dead.bind(("127.0.0.1", 0))
             other = Client.from_env(addr=[f"https://127.0.0.1:{dead.getsockname()[1]}", os.environ["LOCKSTEP_ADDR"]])
             other.encrypt("alias/app", b"a")
-            failure = other._nodes[0].failure
+            failure = other._cluster.nodes[0].failure
             other.encrypt("alias/app", b"a")
-            self.assertEqual(other._nodes[0].failure, failure)
+            self.assertEqual(other._cluster.nodes[0].failure, failure)
 
             with mock.patch("time.monotonic", return_value=time.monotonic() + 301):
                 other.encrypt("alias/app", b"a")
-            self.assertGreater(other._nodes[0].failure, failure)
+            self.assertGreater(other._cluster.nodes[0].failure, failure)
 
 
 class Settings(Case):
@@ -218,7 +218,8 @@ class Settings(Case):
         addr = os.environ["LOCKSTEP_ADDR"].replace("//", "//user:hunter2@")
         with Client.from_env(addr=[addr], session_token="hunter2") as other:
             error = self.fails("unauthenticated", other.encrypt, "alias/app", b"a")
-        self.assertNotIn("hunter2", f"{other} {vars(other)} {error} {error!r}")
+        state = [vars(part) for part in (other, other._cluster, other._credentials)]
+        self.assertNotIn("hunter2", f"{other} {state} {error} {error!r}")
 
 
 class Envelopes(Case):

@@ -11,7 +11,8 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
-from . import BatchError, Client, Error, _all_succeeded
+from . import BatchError, Client, Error
+from ._errors import all_succeeded
 
 try:
     from cryptography.exceptions import InvalidTag
@@ -72,7 +73,7 @@ class Envelope:
                     data_key, pending[index].payload, pairs[index][1])
             except Error as error:
                 results[index] = error
-        return _all_succeeded(results)
+        return all_succeeded(results)
 
     def re_encrypt_batch(self, ciphertexts: Iterable[bytes]) -> list[bytes]:
         """Moves the data keys to the key's current version. It neither changes nor verifies the data."""
@@ -84,7 +85,7 @@ class Envelope:
                 results[index] = self._foreign()
             else:
                 results[index] = _join(moved.ciphertext, pending[index].payload)
-        return _all_succeeded(results)
+        return all_succeeded(results)
 
     def _find_key_id(self, pending: dict[int, _Parts], results: list[Any]) -> str:
         """Returns the key's ID in hexadecimal, or "". For an alias, it decrypts data keys until one succeeds, because
