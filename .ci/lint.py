@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 BASE = "35f0dff"  # Release 2, the last commit without these checks.
-FORMS_BASE = "d7b159e3"  # Release 6, the last commit without .ci/forms.
+FORMS_BASE = "d5e7e6d7"  # Release 9, the last commit without the newest check of .ci/forms.
 COLUMNS = 120
 TAB = 4
 

@@ -122,7 +122,8 @@ func (e *encoder) appendObject(b []byte, m map[string]string, room int) []byte {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		if b = appendWhole(append(appendWhole(b, k), ':'), redact.Tokens(m[k])); len(b)-start >= usual {
+		b = appendWhole(append(appendWhole(b, k), ':'), redact.Tokens(m[k]))
+		if len(b)-start >= usual {
 			members := make([]Pair, len(keys))
 			for i, k := range keys {
 				members[i] = Document(k, m[k])

@@ -52,7 +52,7 @@ func (s *FileSink) claim(f file, size int64) error {
 		return err
 	}
 	err = s.checkOwner(last)
-	if err != nil && s.started { // Release 4 takes no lock, and refusing would block a node during the upgrade.
+	if err != nil && s.started { // On a file system without locks, refusing would block a running node.
 		s.options.Logger.Warn("another node writes to this audit file; give each node its own", "file", s.path)
 		return nil
 	}

@@ -36,7 +36,7 @@ func TestFileOfAnotherNodeIsRefused(t *testing.T) {
 	writeAs(t, "c", path)
 	a.Reopen()
 	if err := write(a, "x"); err != nil {
-		t.Errorf("a node of release 4 blocks a running node: %v", err)
+		t.Errorf("a node that takes no lock blocks a running node: %v", err)
 	}
 	must(t, a.Close())
 	refused("closed")

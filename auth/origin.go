@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
+
 	"github.com/fxamacker/cbor/v2"
 )
 
@@ -40,13 +42,13 @@ func (s *Session) KnownOrigin() *Origin {
 	if s.Federated != "" {
 		return &Origin{Account: s.Account, Issuer: s.Federated, ID: s.Subject}
 	}
-	switch arn := strings.SplitN(s.Issuer, ":", 6); {
-	case len(arn) < 6:
-	case arn[2] == "rolesanywhere":
+	switch arn, err := awsarn.Parse(s.Issuer); {
+	case err != nil:
+	case arn.Service == "rolesanywhere":
 		return &Origin{Account: s.Account, Issuer: s.Issuer,
 			ID: cmp.Or(s.Tags["x509Subject/CN"], s.Tags["x509SAN/URI"], s.Tags["x509SAN/DNS"], s.Name)}
-	case arn[2] == "iam":
-		return &Origin{Account: arn[4], Name: s.Issuer}
+	case arn.Service == "iam":
+		return &Origin{Account: arn.AccountID, Name: s.Issuer}
 	}
 	return nil
 }
@@ -57,8 +59,8 @@ func (s *Session) OtherAccounts() []string {
 	if s.Origin != nil {
 		all = append(all, s.Origin.Account)
 	}
-	if arn := strings.SplitN(s.Issuer, ":", 6); len(arn) == 6 {
-		all = append(all, arn[4])
+	if arn, err := awsarn.Parse(s.Issuer); err == nil {
+		all = append(all, arn.AccountID)
 	}
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(account string) bool { return account == s.Account })

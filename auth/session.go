@@ -43,27 +43,27 @@ type Session struct {
 	// OfKey is set only for a session of a user or root, which has no role. It is the ID of the access key that
 	// requested the session.
 	OfKey string `cbor:"17,keyasint,omitempty"`
-	// Transitive lists the keys of those Tags that are inherited by any session created from this one. See
-	// level.SessionTags.
+	// Transitive lists the keys of those Tags that are inherited by any session created from this one, directly
+	// or through other roles.
 	Transitive []string `cbor:"18,keyasint,omitempty"`
-	// Parents lists the access key ids of the sessions that this one descends from. Revoking any of them ends it. See
-	// level.RevokedSessions.
+	// Parents lists the access key ids of the sessions that this one descends from. Revoking any of them ends it, and
+	// all sessions that descend from it.
 	Parents []string `cbor:"19,keyasint,omitempty"`
 	// Born is the time at which a child was made, in Unix milliseconds. Its Issued is that of its parent, so that
 	// whatever revokes or denies sessions by their age treats both alike.
 	Born int64 `cbor:"20,keyasint,omitempty"`
 	// NotAfter is the time, in Unix milliseconds, by which every session must end that descends from this one. Only a
-	// node that is cut off sets it. See level.Sites.
+	// node that is cut off sets it.
 	NotAfter int64 `cbor:"21,keyasint,omitempty"`
 	// Stored means that the session, or else the first of its Parents, has a record, and ends with it.
 	Stored bool `cbor:"22,keyasint,omitempty"`
 	// Counted means that each request must first take one of the uses in that record.
 	Counted bool `cbor:"23,keyasint,omitempty"`
-	// Origin is nil if the session, or one that it is derived from, predates level.Suspensions. See KnownOrigin.
+	// Origin is nil if the session, or one that it is derived from, predates level 5. See KnownOrigin.
 	Origin *Origin `cbor:"24,keyasint,omitempty"`
 	// Links lists the identities whose suspension ends the session.
 	Links []Link `cbor:"25,keyasint,omitempty"`
-	// Via lists the accounts of earlier roles in the chain, other than the origin's. See level.ChainAccounts.
+	// Via lists the accounts of earlier roles in the chain, other than the origin's. It is empty before level 6.
 	Via []string `cbor:"26,keyasint,omitempty"`
 
 	document *policy.Document // Policy, parsed

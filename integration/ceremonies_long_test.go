@@ -3,8 +3,10 @@
 package integration
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,57 +14,29 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
-// TestCeremoniesAfterRelease1 upgrades the binary of a whole release 1 cluster, and then runs every ceremony on it in
-// turn. The ciphertexts of release 1 must decrypt after each ceremony.
+// TestCeremoniesAfterRelease1 runs every ceremony in turn on the data of a release 1 cluster.
+// The ciphertexts of release 1 must decrypt after each ceremony.
 func TestCeremoniesAfterRelease1(t *testing.T) {
 	t.Parallel()
 	var peers []config.Peer
-	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true,
-		Binary: testcluster.Release(t, testcluster.Release1), Config: func(i int, c *config.Node) {
-			if peers = c.Peers; i < 3 {
-				c.Peers = peers[:3]
-			} else {
+	k := unpackCluster(t, killedAtRelease1, testcluster.Options{Nodes: 4, Processes: true,
+		Config: func(i int, c *config.Node) {
+			peers = c.Peers
+			c.Peers = peers[:3]
+			if i == 3 {
 				c.Peers = []config.Peer{peers[0], peers[i]}
 			}
 		}})
-	spare, all := c.Nodes[3], c.Nodes
-	c.Nodes = all[:3]
-	for _, n := range c.Nodes {
-		n.Start()
-	}
-	c.Init()
-	c.Unseal()
-	r := &rekeying{t, c, nil}
-	answer, err := c.Client().Encrypt(background(t), &kms.EncryptRequest{KeyID: createKey(t, c.Client(), "of release 1"), Plaintext: []byte("before")})
-	check(t, err)
-	r.ciphertext = answer.CiphertextBlob
-
-	c.Stop()
-	for _, n := range all {
-		n.Binary = testcluster.Binary(t)
-	}
-	restart := func(nodes ...*testcluster.Node) {
-		for _, n := range nodes {
-			n.Start()
-		}
-		for _, n := range nodes {
-			n.Unseal()
-			n.WaitServing()
-		}
-	}
-	restart(c.Nodes...)
+	r, c, spare := k.rekeying, k.c, k.c.Nodes[3]
+	c.Nodes = c.Nodes[:3]
+	r.ciphertext = slices.MaxFunc(slices.Collect(maps.Values(k.Ciphertexts)), bytes.Compare)
+	startAndUnseal(c.Nodes...)
 	r.decrypts()
-	c.Eventually(30*time.Second, "the level is taken", func(context.Context) error {
-		if said, err := r.run("lockstep operator level take", nil); err != nil {
-			return notYet("%s", said)
-		}
-		return nil
-	})
+	r.takeLevel()
 
 	step := func(name string, do func()) {
 		do()
@@ -108,7 +82,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			}
 			ended <- said
 		}()
-		restart(spare)
+		startAndUnseal(spare)
 		if said := <-ended; !strings.Contains(said, "has replaced") {
 			t.Fatalf("replacing says: %s", said)
 		}
@@ -142,10 +116,10 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		if !seen.Recovered {
 			t.Fatal("nothing was recovered")
 		}
-		restart(c.Nodes[0])
+		startAndUnseal(c.Nodes[0])
 		for _, n := range c.Nodes[1:] {
 			n.Wipe()
-			restart(n)
+			startAndUnseal(n)
 		}
 	})
 	step("a restored backup", func() {

@@ -190,9 +190,6 @@ func TestDeletionsAreHeld(t *testing.T) {
 			kept, doomed := s.createPendingDeletion("kept"), s.createPendingDeletion("doomed")
 			tt.slip(s)
 			s.warns(tt.says)
-			if err := s.Client().ReleaseRestored(background(t)); kms.CodeOf(err) != kms.CodeConflict {
-				t.Fatalf("a release that cannot ask: %v", err)
-			}
 			both := s.release(ceremony.ReleaseRequest{})
 			if both.Released || both.Passed != 2 {
 				t.Fatalf("a release that did not agree: %+v", both)

@@ -16,17 +16,15 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// TestLogIsCutByBytes gives a node a few large entries. The node takes snapshots and truncates its log, and is then
-// downgraded to release 1 with the files that this release wrote.
+// TestLogIsCutByBytes gives a node a few large entries. The node takes snapshots and truncates its log, and then
+// starts from those files.
 func TestLogIsCutByBytes(t *testing.T) {
 	t.Parallel()
-	release1 := testcluster.Release(t, testcluster.Release1)
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: release1})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	first := createKey(t, c.Client(), "first")
 	n := c.Followers()[0]
 	usual, small := n.Config, n.Config
 	small.Raft.SnapshotBytes, small.Raft.TrailingBytes = 1<<20, 4<<20
-	n.Binary = testcluster.Binary(t)
 	n.Configure(small)
 	reseed(t, c, n, first)
 
@@ -56,7 +54,6 @@ func TestLogIsCutByBytes(t *testing.T) {
 		t.Fatalf("the log is not cut, or not sound: %+v, %v", r, err)
 	}
 
-	n.Binary = release1
 	n.Configure(usual)
 	n.Start()
 	n.Unseal()

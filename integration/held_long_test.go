@@ -10,9 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestHoldDeletions follows the advice about held deletions after a failover and after a restore.
@@ -69,53 +67,4 @@ func TestHoldDeletions(t *testing.T) {
 		}
 		return err
 	})
-}
-
-func (r *rekeying) takeLevel() {
-	r.c.Eventually(30*time.Second, "the level is taken", func(ctx context.Context) error {
-		_, err := r.c.Client().TakeLevel(ctx)
-		return err
-	})
-}
-
-// TestUpgradeAfterFailover checks that nodes which release 4 left behind do not block the next level, and can rejoin.
-func TestUpgradeAfterFailover(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 2, Processes: true,
-		Binary: testcluster.Release(t, testcluster.Release4), Config: func(i int, c *config.Node) {
-			c.Site = []string{"a", "b"}[i]
-			c.Replica = i == 1
-		}})
-	o := &outage{rekeying: &rekeying{t: t, c: c}}
-	a, b := c.Nodes[0], c.Nodes[1]
-	upgrade := func(n *testcluster.Node) {
-		check(t, n.Stop())
-		n.Binary = testcluster.Binary(t)
-		n.Start()
-		c.Eventually(30*time.Second, n.Name+" responds", func(ctx context.Context) error {
-			_, err := n.Client().Health(ctx)
-			return err
-		})
-	}
-	o.takeLevel()
-	createKey(t, b.Client(), "both have it")
-	o.wantText(false, "operator snapshot release --hold-deletions", "upgraded node")
-	check(t, b.Stop())
-	late := createKey(t, a.Client(), "only site a has it")
-	check(t, a.Stop())
-	b.Start()
-	o.awaitReason("sealed", b)
-	o.wantText(true, "operator site failover b --yes")
-	upgrade(b)
-	b.Unseal()
-	b.WaitServing()
-	o.takeLevel()
-	o.wantText(true, "operator level", fmt.Sprintf("release %d and earlier are refused", level.Newest-1))
-
-	a.Start()
-	o.awaitReason("quarantined", a)
-	upgrade(a)
-	o.wantText(true, "operator site rejoin a --yes")
-	c.Unseal()
-	check(t, roundTrip(background(t), late, a.Client(), b.Client()))
 }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -177,17 +176,6 @@ func (w *limitedCluster) loseDisks(limitMiB int) {
 	w.c.Leader()
 }
 
-// runOlder runs a command of release 6, which announces no size and retries no part.
-func (w *limitedCluster) runOlder(arguments string) (string, error) {
-	cmd := exec.Command(testcluster.Release(w.t, testcluster.Release6),
-		strings.Fields("operator snapshot "+arguments+" "+w.backup)...)
-	cmd.Env = append(os.Environ(), "LOCKSTEP_ADDR="+w.c.Nodes[0].APIAddr,
-		"LOCKSTEP_ACCESS_KEY_ID="+w.c.AccessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY="+w.c.SecretAccessKey)
-	cmd.Stdin = strings.NewReader(strings.Join(w.c.Shares, "\n"))
-	said, err := cmd.CombinedOutput()
-	return string(said), err
-}
-
 // catchUp restarts a follower after the leader has compacted more log than it keeps.
 func (w *limitedCluster) catchUp() {
 	away := w.c.Followers()[0]
@@ -235,10 +223,6 @@ func TestRecoveryOf250MBIn512MiB(t *testing.T) {
 func TestRecoveryOf120MBIn256MiB(t *testing.T) {
 	w := startLimited(t, 120, 256)
 	w.catchUp()
-	w.survive("an older command's drill", func() {
-		said, _ := w.runOlder("restore --drill")
-		w.namedLimit(said)
-	})
 
 	forDrill := w.refuse("restore --drill")
 	w.refuse("merge --yes")
@@ -254,9 +238,6 @@ func TestRecoveryOf120MBIn256MiB(t *testing.T) {
 func TestRecoveryOf55MBIn256MiB(t *testing.T) {
 	w := startLimited(t, 55, 256)
 	w.succeed("restore --drill")
-	if said, err := w.runOlder("restore --drill"); err != nil {
-		t.Fatalf("an older command's drill: got %v, want success:\n%s", err, said)
-	}
 	w.awaitReminder(false)
 
 	small := w.c.Nodes[2]

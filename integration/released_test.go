@@ -29,9 +29,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// keep regenerates the archives of a release with that release's binary. Do this only while nobody relies on the
-// archives.
-var keep = flag.Int("keep-release", 0, "make the directories in testdata/releaseN anew, for this N")
+// keep makes the archives of a new release with that release's binary. Do this only while nobody relies on them.
+var keep = flag.Bool("keep-release", false, "make the directories of the last release in testdata anew")
 
 // keptBackup is the name of the backup in an archived directory. Release 1 made no backups.
 const keptBackup = "lockstep.backup"
@@ -62,13 +61,13 @@ var histories = map[string]func(*config.Raft){
 // has the same digests, and the audit trail is intact and continues.
 func TestDirectoriesOfReleases(t *testing.T) {
 	t.Parallel()
-	for release := range testcluster.Commits {
+	for release := 1; release <= released.Last; release++ {
 		for name, raft := range histories {
 			t.Run(fmt.Sprintf("release%d/%s", release, name), func(t *testing.T) {
 				t.Parallel()
 				archive := filepath.Join("testdata", fmt.Sprint("release", release), name+".tar.gz")
-				if *keep == release {
-					keepDirectory(t, release, archive, raft)
+				if *keep && release == released.Last {
+					keepDirectory(t, archive, raft)
 				}
 				openDirectory(t, release, archive)
 			})
@@ -144,22 +143,16 @@ func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcl
 	return c, c.Nodes[0]
 }
 
-// keepDirectory creates every kind of object on a node of a release, and archives the node's files.
-func keepDirectory(t *testing.T, release int, archive string, raft func(*config.Raft)) {
+// keepDirectory creates every kind of object on a node of the last release, and archives the node's files.
+func keepDirectory(t *testing.T, archive string, raft func(*config.Raft)) {
 	t.Helper()
 	proxy := startKeyStoreProxy(t)
-	nodes := 1
-	if release >= 5 {
-		nodes = 3
-	}
-	c, n := oldNode(t, testcluster.Options{Nodes: nodes, Processes: true,
-		Binary: testcluster.Release(t, testcluster.Commits[release]),
+	c, n := oldNode(t, testcluster.Options{Nodes: 3, Processes: true,
+		Binary: testcluster.LastRelease(t),
 		Config: func(_ int, cfg *config.Node) {
 			raft(&cfg.Raft)
-			configureForRelease(t, release, proxy, cfg)
-			if nodes > 1 {
-				cfg.Site = "" // until after the rejoin
-			}
+			configureForRelease(t, released.Last, proxy, cfg)
+			cfg.Site = "" // until after the rejoin
 		}})
 	must := func(err error) {
 		t.Helper()
@@ -168,7 +161,7 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*config.
 		}
 	}
 	life := transport.Validity{For: 100 * 365 * 24 * time.Hour}
-	ca, err := transport.NewCA(fmt.Sprint("of release ", release), life)
+	ca, err := transport.NewCA(fmt.Sprint("of release ", released.Last), life)
 	must(err)
 	for _, n := range c.Nodes {
 		must(ca.Save(filepath.Join(n.Dir, "own")))
@@ -180,38 +173,25 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*config.
 	c.Init()
 	c.Unseal()
 	formerShares := c.Shares
-	var lost *kms.AccessKeyAnswer
-	before := 0 // the number of audit records whose events openDirectory does not repeat
-	if release >= 5 {
-		lost = keepRejoin(t, c)
-		before = len(readTrail(t, n))
-		n.Config.Site = worldSite
-		n.Config.Peers = n.Config.Peers[:1]
-		n.Configure(n.Config)
-		n.Start()
-		c.Unseal()
-	}
-	if release >= 6 {
-		keepDiscard(t, c)
-		before = len(readTrail(t, n))
-	}
+	lost := keepRejoin(t, c)
+	n.Config.Site = worldSite
+	n.Config.Peers = n.Config.Peers[:1]
+	n.Configure(n.Config)
+	n.Start()
+	c.Unseal()
+	keepDiscard(t, c)
+	before := len(readTrail(t, n)) // openDirectory does not repeat the events of these records.
 	w := newWorld(t, c, oidctest.New(t))
 	files := []string{"known.json", "audit.jsonl", "own/" + transport.CACertFile, "own/node.pem", "own/node-key.pem",
 		"data"}
-	if release >= 2 {
-		w.addLevels(release, proxy)
-		if release >= 5 {
-			keepApprovals(t, c)
-		}
-		if release >= 6 {
-			keepRejection(t, c.Client())
-		}
-		var saved bytes.Buffer
-		must(c.Client().SaveSnapshot(background(t), &saved))
-		must(os.WriteFile(filepath.Join(n.Dir, keptBackup), saved.Bytes(), 0o600))
-		files = append(files, keptBackup)
-	}
-	released.CheckPromisesOf(t, release, "audit", recordFields(t, n, before))
+	w.addLevels(released.Last, proxy)
+	keepApprovals(t, c)
+	keepRejection(t, c.Client())
+	var saved bytes.Buffer
+	must(c.Client().SaveSnapshot(background(t), &saved))
+	must(os.WriteFile(filepath.Join(n.Dir, keptBackup), saved.Bytes(), 0o600))
+	files = append(files, keptBackup)
+	released.CheckPromises(t, "audit", recordFields(t, n, before))
 	must(n.Stop())
 	k := kept{time.Now().UTC(), c.Shares, c.AccessKeyID, c.SecretAccessKey, w.transcript, lost, formerShares}
 	raw, err := json.MarshalIndent(k, "", " ")
@@ -350,8 +330,8 @@ func openDirectory(t *testing.T, release int, archive string) {
 		}
 		check(t, c.Client().SaveSnapshot(background(t), io.Discard))
 	}
-	if *keep != release { // Otherwise the release itself has just written the file.
-		released.CheckPromisesOf(t, release, "audit", recordFields(t, n, before))
+	if release == released.Last && !*keep { // With that flag, the release itself has just written the file.
+		released.CheckPromises(t, "audit", recordFields(t, n, before))
 	}
 	verifyTrail(t, c, n)
 }

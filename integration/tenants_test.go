@@ -472,7 +472,6 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			_, err := cl.Release(ctx, &ceremony.ReleaseRequest{})
 			return err
 		},
-		kms.OpReleaseRestored: func(ctx context.Context, cl *client.Client) error { return cl.ReleaseRestored(ctx) },
 		kms.OpSeal: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.Seal(ctx, &kms.SealRequest{Cluster: true})
 			return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,52 +20,50 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
-// TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
-// under load. No crypto call to a running node fails, no acknowledged key is lost, and the nodes' states stay equal.
-// From the last release, a key version is also retired, and every node is rolled back once. The new level is then
-// taken, after which the old release can neither join nor return. The commands are from docs/deploy/upgrades.md.
-// Recent releases are also upgraded with the leader first, which that page does not advise.
+// TestRollingUpgrade upgrades a cluster of the last release node by node under load, retires a key version, rolls every
+// node back and upgrades it again. No crypto call to a running node fails, no acknowledged key is lost, and the nodes'
+// states stay equal. The new level is then taken, after which the old release can neither join nor return. The commands
+// are from docs/deploy/upgrades.md, which does not advise upgrading the leader first.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	for release := range testcluster.Commits {
-		t.Run(fmt.Sprint("release", release), func(t *testing.T) {
-			t.Parallel()
-			t.Run("leader last", func(t *testing.T) { rollingUpgrade(t, release, false) })
-			if release >= released.Last-1 {
-				t.Run("leader first", func(t *testing.T) { rollingUpgrade(t, release, true) })
-			}
-		})
-	}
+	t.Run("leader last", func(t *testing.T) { rollingUpgrade(t, false) })
+	t.Run("leader first", func(t *testing.T) { rollingUpgrade(t, true) })
 }
 
-func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
-	before, now := testcluster.Release(t, testcluster.Commits[release]), testcluster.Binary(t)
-	backups, withBackups := t.TempDir(), release >= 5
+// TestLastReleaseSavesThisOne checks that the last release's command saves a backup that this release can restore.
+func TestLastReleaseSavesThisOne(t *testing.T) {
+	t.Parallel()
+	c := startNewestWorld(t).c
+	file := filepath.Join(t.TempDir(), "backup")
+	for _, verb := range []string{"save", "verify", "inspect"} {
+		cmd := exec.CommandContext(t.Context(), testcluster.LastRelease(t), "operator", "snapshot", verb, file)
+		cmd.Env = append(environment(c), "LOCKSTEP_CACERT="+c.CACert())
+		if said, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", verb, err, said)
+		}
+	}
+	operator{t: t, c: c}.must(nil, "operator", "snapshot", "restore", file, "--drill")
+}
+
+func rollingUpgrade(t *testing.T, leaderFirst bool) {
+	before, now := testcluster.LastRelease(t), testcluster.Binary(t)
+	backups := t.TempDir()
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before,
 		Config: func(_ int, cfg *config.Node) {
-			if release == released.Last {
-				cfg.VaultListen = freeport.Addr(t)
-			}
-			if withBackups {
-				cfg.Backup.Schedule, cfg.Backup.To = 24*time.Hour, backups
-			}
+			cfg.VaultListen = freeport.Addr(t)
+			cfg.Backup.Schedule, cfg.Backup.To = 24*time.Hour, backups
 			// The nodes compare digests at each checkpoint.
 			cfg.Raft.CheckpointInterval = 200 * time.Millisecond
 			// Each node then starts from a snapshot.
 			cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond
 		}})
 	u := &upgrade{t: t, c: c, key: createKey(t, c.Client(), "under load"), loads: map[*testcluster.Node]*load{}}
-	var ofFirstVersion []byte
-	var apps *applications
-	if release == released.Last {
-		ofFirstVersion = u.rotate()
-		apps = u.newApplications()
-		apps.setUp(c.Nodes[0])
-	}
+	ofFirstVersion := u.rotate()
+	apps := u.newApplications()
+	apps.setUp(c.Nodes[0])
 
 	order := append(c.Followers(), c.Leader())
 	if leaderFirst {
@@ -74,40 +73,33 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		u.begin(n)
 	}
 	u.startCreatingKeys(c.Client())
-	u.role()
 	for i, n := range order {
 		u.swapBinary(n, now)
 		if i == 0 {
-			u.checkMixed(n, release)
+			u.checkMixed(n)
 		}
-		if apps != nil {
-			apps.work("with " + n.Name + " upgraded")
-			apps.replaceIdentities(n)
-			apps.work("replaced at " + n.Name)
-		}
+		apps.work("with " + n.Name + " upgraded")
+		apps.replaceIdentities(n)
+		apps.work("replaced at " + n.Name)
 		if i == 0 && leaderFirst {
 			u.lead(n) // The restart has cost it the leadership, and the old nodes are to follow a new one.
 		}
 	}
-	if withBackups { // The earlier release must tolerate a file that it does not know.
-		c.Eventually(30*time.Second, "the node has saved its backup marks", func(context.Context) error {
-			_, err := os.Stat(filepath.Join(order[0].DataDir(), "backup-marks"))
-			return err
-		})
-	}
-	u.checkFolderReport(order[0], release, 1)
+	c.Eventually(30*time.Second, "the node has saved its backup marks", func(context.Context) error {
+		_, err := os.Stat(filepath.Join(order[0].DataDir(), "backup-marks"))
+		return err
+	})
+	u.checkFolderReport(order[0], 1)
 	u.swapBinary(order[0], before)
-	u.checkFolderReport(order[0], release, 2)
+	u.checkFolderReport(order[0], 2)
 	u.swapBinary(order[0], now)
-	u.checkFolderReport(order[0], release, 3)
-	if apps != nil {
-		u.rollBackAfterRetirement(order, before, ofFirstVersion)
-		apps.work("after a rollback")
-		for _, n := range order {
-			u.swapBinary(n, now)
-		}
-		apps.wantNamedByDoctor()
+	u.checkFolderReport(order[0], 3)
+	u.rollBackAfterRetirement(order, before, ofFirstVersion)
+	apps.work("after a rollback")
+	for _, n := range order {
+		u.swapBinary(n, now)
 	}
+	apps.wantNamedByDoctor()
 	// A restarted node serves before the leader has recorded its release.
 	awaitLevel := func(due bool) {
 		c.Eventually(30*time.Second, "every node is known to run this release", func(ctx context.Context) error {
@@ -122,8 +114,7 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		t.Errorf("holding the level: %s", said)
 	}
 	awaitLevel(true)
-	next := level.Next(uint32(release))
-	back := fmt.Sprintf("every node can return to release %d until level %d is finalized", next-1, next)
+	back := fmt.Sprintf("every node can return to release %d until level %d is finalized", released.Last, level.Newest)
 	if said := u.follow("Upgrading", 0); !strings.Contains(said, back) || !strings.Contains(said, "TAKEN FROM") {
 		t.Errorf("before the level is taken: %s", said)
 	}
@@ -132,22 +123,9 @@ func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 		t.Errorf("taking the level: %s", said)
 	}
 	u.progress("at the new level")
-	if apps != nil {
-		apps.work("at the new level")
-		if apps.tokenIsAccessKey(c.Nodes[0]) {
-			t.Error("at the new level, the token of an AppRole login is still the access key")
-		}
-	}
-	for _, n := range c.Nodes {
-		s, err := u.taggedSession(n)
-		if err != nil {
-			t.Fatalf("%s: a session with a field that release 1 does not know: %v", n.Name, err)
-		}
-		for _, other := range c.Nodes {
-			if _, err := other.ClientWith(client.Config{SessionToken: string(s.SessionToken)}).GetCallerIdentity(background(t)); err != nil {
-				t.Errorf("%s: a session with a field that release 1 does not know: %v", other.Name, err)
-			}
-		}
+	apps.work("at the new level")
+	if apps.tokenIsAccessKey(c.Nodes[0]) {
+		t.Error("at the new level, the token of an AppRole login is still the access key")
 	}
 	u.leftBehind(order[0], before, now, false)
 	u.leftBehind(order[1], before, now, true)
@@ -196,11 +174,8 @@ func (u *upgrade) rollBackAfterRetirement(order []*testcluster.Node, binary stri
 
 // checkFolderReport reads one more secret on a node, and expects its folder's audit report to count all such reads.
 // The index's folder filters wait for no level, so they must survive a release that does not maintain them.
-func (u *upgrade) checkFolderReport(n *testcluster.Node, release, reads int) {
+func (u *upgrade) checkFolderReport(n *testcluster.Node, reads int) {
 	u.t.Helper()
-	if release < 5 { // It cannot search a folder.
-		return
-	}
 	name := fmt.Sprint("kv/shop/", reads)
 	c := n.Client()
 	_, err := c.PutSecret(background(u.t), &kms.PutSecretRequest{Name: name, Value: []byte("{}")})
@@ -234,52 +209,25 @@ func (u *upgrade) lead(n *testcluster.Node) {
 	u.progress("led by " + n.Name)
 }
 
-// role creates a role and a user who may assume it.
-func (u *upgrade) role() {
-	u.t.Helper()
-	root := u.c.Client()
-	u.user = (&identityFixture{c: u.c}).newUser(u.t, root, "ann", "")
-	role, err := root.CreateRole(background(u.t), &kms.CreateRoleRequest{Name: "clerk",
-		AssumeRolePolicyDocument: trusting("sts:*", `{"AWS":"arn:aws:iam::`+u.c.Nodes[0].Config.OperatorAccountID+`:user/ann"}`)})
-	check(u.t, err)
-	u.clerk = role.Role.ARN
-}
-
-// taggedSession asks a node for a session whose token has a field of level 2.
-func (u *upgrade) taggedSession(n *testcluster.Node) (*kms.SessionAnswer, error) {
-	return u.c.NewClient(u.user.AccessKey.AccessKeyID, string(u.user.SecretAccessKey), n).AssumeRole(background(u.t),
-		&kms.AssumeRoleRequest{RoleARN: u.clerk, RoleSessionName: "tagged", Tags: map[string]string{"team": "blue"}, TransitiveTagKeys: []string{"team"}})
-}
-
 // checkMixed tests a node of this release while the leader and other nodes run an earlier release. It tries both
 // features that need all nodes to be upgraded and features that do not.
-func (u *upgrade) checkMixed(n *testcluster.Node, release int) {
+func (u *upgrade) checkMixed(n *testcluster.Node) {
 	u.t.Helper()
 	ctx := background(u.t)
 	// The test's builds have their commit as their version, so only their level names them.
-	runs := fmt.Sprintf("runs release %d (%s)", min(release, 6), testcluster.Commits[release][:12])
+	runs := fmt.Sprintf("runs release %d (%s)", level.Floor, testcluster.LastCommit[:12])
 	if _, err := n.Client().TakeLevel(ctx); kms.CodeOf(err) != kms.CodeConflict ||
 		!strings.Contains(err.Error(), runs) {
-		u.t.Errorf("taking the level beside nodes of release %d: %v", release, err)
+		u.t.Errorf("taking the level beside old nodes: %v", err)
 	}
 	for _, asked := range u.c.Nodes {
 		said, err := operator{t: u.t, c: u.c}.run(nil, "operator", "level", "take", "--addr", asked.APIAddr)
-		if err == nil || release > 1 && !strings.Contains(said, runs) {
-			u.t.Errorf("'level take' at %s, beside nodes of release %d: %v: %s", asked.Name, release, err, said)
+		if err == nil || !strings.Contains(said, runs) {
+			u.t.Errorf("'level take' at %s, beside old nodes: %v: %s", asked.Name, err, said)
 		}
 	}
 	if s, err := n.Client().HoldLevel(ctx, &kms.HoldLevelRequest{}); err != nil || !s.Held || len(s.WaitingFor) != 2 {
-		u.t.Errorf("holding the level beside nodes of release %d: %+v, %v", release, s, err)
-	}
-	if release > 1 {
-		return
-	}
-	if _, err := u.taggedSession(n); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), runs) {
-		u.t.Errorf("a session with a field that release 1 does not know: %v", err)
-	}
-	if s, err := n.Client().DestructionStatus(ctx, &ceremony.DestructionStatusRequest{}); err != nil ||
-		strings.Count(fmt.Sprint(s.Nodes), "its release does not report this") != 2 {
-		u.t.Errorf("what is left of keys on nodes of release 1: %+v, %v", s, err)
+		u.t.Errorf("holding the level beside old nodes: %+v, %v", s, err)
 	}
 }
 
@@ -332,8 +280,6 @@ type upgrade struct {
 	c     *testcluster.Cluster
 	key   string
 	loads map[*testcluster.Node]*load // crypto load on each running node
-	user  *kms.AccessKeyAnswer        // the user who may assume the role clerk
-	clerk string
 
 	stop func() // ends the creation of keys
 

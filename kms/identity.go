@@ -177,7 +177,7 @@ type Provider struct {
 	// An issuer's thumbprints are stored for clients to read, but are not used for verification.
 	Thumbprints []string `cbor:"11,keyasint,omitempty"`
 
-	// The client secret and the OAuth scopes with which the console signs people in. See level.SignInSettings.
+	// The client secret and the OAuth scopes with which the console signs people in.
 	ClientSecret Sensitive `cbor:"12,keyasint,omitempty"`
 	Scope        string    `cbor:"13,keyasint,omitempty"`
 }

@@ -91,8 +91,8 @@ func TestAliasNames(t *testing.T) {
 func TestOperationsAreDeclaredOnce(t *testing.T) {
 	names, actions := map[string]bool{}, map[string]bool{}
 	for _, o := range OperationsWithAction(AnyAPI &^ APIConsole) {
-		// SearchKeys shares its action with ListKeys, and Release shares its action with ReleaseRestored.
-		if names[o.Name] || actions[o.Action] && o != OpSearchKeys && o != OpRelease {
+		// SearchKeys shares its action with ListKeys.
+		if names[o.Name] || (actions[o.Action] && o != OpSearchKeys) {
 			t.Errorf("%s or %s is declared twice", o.Name, o.Action)
 		}
 		names[o.Name], actions[o.Action] = true, true

@@ -550,7 +550,7 @@ type (
 		NextMarker string   `json:"next_marker,omitempty"`
 		// Principals has everyone who may perform the action, also under a condition or through roles.
 		Principals []PrincipalAccess `json:"principals,omitempty"`
-		Resource   string            `json:"resource,omitempty"`    // the resource's ARN; absent before release 5
+		Resource   string            `json:"resource,omitempty"`    // the resource's ARN
 		Warnings   []string          `json:"warnings,omitempty"`    // sentences for the user, such as a missing name
 		NotChecked []string          `json:"not_checked,omitempty"` // what the listing does not cover
 	}

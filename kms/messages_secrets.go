@@ -163,7 +163,7 @@ type (
 		KeyID  string `json:"-" query:"key_id" is:"Key"`
 		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
 		Marker string `json:"-" query:"marker" is:"noted"`
-		// Sizes adds the size of each secret to the response. Nodes before release 7 refuse it.
+		// Sizes adds the size of each secret to the response.
 		Sizes bool `json:"-" query:"sizes" is:"noted"`
 	}
 

@@ -1,8 +1,6 @@
 package kms
 
 import (
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -98,12 +96,7 @@ func ParseSiteBound(value string) (time.Duration, error) {
 	if value == "default" {
 		return 0, nil
 	}
-	d, err := time.ParseDuration(value)
-	if number, ok := strings.CutSuffix(value, "d"); ok {
-		var days uint64
-		days, err = strconv.ParseUint(number, 10, 8)
-		d = time.Duration(days) * 24 * time.Hour
-	}
+	d, err := ParseDuration(value)
 	if err != nil || d < MinRevocationBound || d > MaxSiteBound {
 		return 0, Errorf(CodeValidation,
 			"The revocation bound of a site must be a duration from 1s to 7d, such as 90m, 36h or 3d, or the "+

@@ -35,7 +35,7 @@ type (
 		Unchecked []string `json:"unchecked,omitempty"`
 		// UncheckedTopics maps some entries of Unchecked to "settings" or "disk_growth".
 		UncheckedTopics map[string]string `json:"unchecked_topics,omitempty"`
-		// Limits has the highest usage of each limit on stored data. It is absent before release 5.
+		// Limits has the highest usage of each limit on stored data.
 		Limits []LimitUsage `json:"limits,omitempty"`
 		// Approvals counts the changes that are waiting for approvers. It is absent if approvals are off.
 		Approvals *ceremony.ApprovalStatus `json:"approvals,omitempty"`
@@ -54,8 +54,8 @@ type (
 	// NodeStatus is a member of the cluster together with the status that the member reports.
 	NodeStatus struct {
 		Member Member `json:"member"` // the member as the leader sees it
-		// Reported says whether the node reported its status. It is false for a node that is down, is sealed or runs
-		// release 1. The remaining fields are then unknown.
+		// Reported says whether the node reported its status. It is false for a node that is down or sealed. The
+		// remaining fields are then unknown.
 		Reported bool `json:"reported"`
 		// LagSeconds is the age in seconds of the node's view of the cluster state, or -1 if the age is unknown.
 		LagSeconds float64 `json:"lag_seconds"`
@@ -64,7 +64,7 @@ type (
 		// DiskLasts is the time until the first of the node's disks is full, as human-readable text.
 		DiskLasts    string            `json:"disk_lasts,omitempty"`
 		Certificates []NodeCertificate `json:"certificates,omitempty"` // the certificates that the node uses
-		// Connections describes the node's client connections. It is absent before release 6.
+		// Connections describes the node's client connections.
 		Connections *ConnectionUsage `json:"connections,omitempty"`
 		// FailedHandshakes has the latest sources of failed TLS handshakes since the node started, oldest first.
 		FailedHandshakes []FailedHandshake `json:"failed_handshakes,omitempty"`

@@ -21,8 +21,7 @@ type (
 		// SilentNodes names the nodes that did not report their uses.
 		SilentNodes []string     `json:"silent_nodes"`
 		Versions    []VersionUse `json:"versions"` // oldest first
-		// Warnings names any nodes that are out of contact, and may still encrypt with an earlier version. Nodes
-		// before release 9 leave it out.
+		// Warnings names any nodes that are out of contact, and may still encrypt with an earlier version.
 		Warnings []string `json:"warnings,omitzero"`
 	}
 

@@ -313,8 +313,6 @@ var (
 	OpRejoinSite = op[ceremony.RejoinSiteRequest, ceremony.RejoinSiteAnswer](Operation{
 		Name: "RejoinSite", Action: "lockstep:RejoinSite", Source: sourceLockstep, Resource: ResourceCluster,
 		Mutates: true, Revokes: true})
-	OpReleaseRestored = op[Empty, Empty](Operation{
-		Name: "ReleaseRestored", Action: "lockstep:ReleaseRestored", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpResetKeyPolicy = op[ResetKeyPolicyRequest, ResetKeyPolicyAnswer](Operation{
 		Name: "ResetKeyPolicy", Action: "lockstep:ResetKeyPolicy", Source: sourceLockstep, Resource: ResourceCluster,
 		Mutates: true, Revokes: true})

@@ -50,7 +50,7 @@ var operationTable = []struct {
 		OpDestructionStatus, OpGetClusterStatus,
 		OpResetKeyPolicy, OpListLockedKeys,
 		OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot,
-		OpReleaseRestored, OpSeal,
+		OpSeal,
 		OpMergeSnapshot,
 		OpRelease,
 		OpListOpenItems, OpAcceptOpenItems, OpDismissOpenItems,

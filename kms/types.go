@@ -314,7 +314,7 @@ type Usage struct {
 	KeyID      string     `cbor:"2,keyasint"`
 	Operations []KeyUse   `cbor:"3,keyasint,omitempty"` // sorted by operation name
 	Callers    []KeyUse   `cbor:"4,keyasint,omitempty"` // latest first, at most MaxCallers
-	Days       []UseCount `cbor:"5,keyasint,omitempty"` // daily use counts, latest first; see level.UseCounts
+	Days       []UseCount `cbor:"5,keyasint,omitempty"` // daily use counts, latest first
 }
 
 // MaxCallers is the maximum number of callers kept in a key's Usage.

@@ -13,7 +13,7 @@ import (
 )
 
 func TestUnapprovedDeletionIsNotOverdue(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	root := w.As(w.Root)
 	w.EnableApprovals(t)
 	key := w.CreateKey(w.Alice)
@@ -43,7 +43,7 @@ func TestUnapprovedDeletionIsNotOverdue(t *testing.T) {
 }
 
 func TestUnapprovedErasureIsListed(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	client := w.As(w.NewKMIPClient(t, w.Alice, "mysql", "db"))
 	client.Must(t, kms.OpDestroyObject, &kms.ObjectRequest{ObjectID: client.Register(t, "master")})
 	if alice.Objects(t)[0].NeedsApproval {

@@ -52,10 +52,5 @@ func (n *node) budgetOf(ctx context.Context, name string, own memory.Budget) (me
 		return own, nil
 	}
 
-	b, err := rpc.Call[memory.Budget](ctx, n.transport, name, methodBudget, struct{}{})
-	if rpc.UnknownMethod(err) { // All nodes should have the same limit.
-		own.Older = true
-		return own, nil
-	}
-	return b, err
+	return rpc.Call[memory.Budget](ctx, n.transport, name, methodBudget, struct{}{})
 }

@@ -82,6 +82,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 		h.Reason = string(rpc.KindSplit)
 	case lease != nil:
 		h.Reason = string(kms.CodeNoLease)
+	case st.BelowFloor:
+		h.Reason = string(kms.CodeLevelNotTaken)
 	case !st.CanWrite:
 		h.Reason = string(kms.CodeNoQuorum)
 	case !st.ClockOK:
@@ -94,7 +96,7 @@ func (n *node) health(st cluster.Status) sys.Health {
 // lease returns an error unless the gate would serve a request without asking the leader.
 func (n *node) lease() error { return gateNode{n.cluster, n.partition}.Lease() }
 
-// unreachablePeers returns a list even if it is empty, which tells this release from those that do not check.
+// unreachablePeers returns a list even if it is empty.
 func (n *node) unreachablePeers() *[]wire.UnreachablePeer {
 	all := []wire.UnreachablePeer{}
 	for _, r := range n.cluster.Reach() {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 )
 
@@ -76,13 +75,9 @@ func (n *node) timeAheadWarning() string {
 	if ahead <= 0 {
 		return ""
 	}
-	when := "once the clocks are correct"
-	if !level.Taken(n.fsm.View(), level.SeenTime) {
-		when += " and level 3 is finalized"
-	}
 	return fmt.Sprintf("the cluster's time is %s ahead of the nodes' clocks. Either the clocks were ahead earlier, "+
-		"or they are behind now: %s, %s sets the "+
-		"cluster's time back", roughDuration(ahead), when, n.safeReleaseCommand())
+		"or they are behind now: once the clocks are correct, %s sets the "+
+		"cluster's time back", roughDuration(ahead), n.safeReleaseCommand())
 }
 
 // roughDuration formats a duration of a minute or more as whole days, hours or minutes.

@@ -32,7 +32,6 @@ type partitionReport struct {
 type partitionVerdict struct {
 	serves    bool
 	confirmed string // the cluster's partition, once it is known. No later report changes the verdict.
-	dissent   string // set if another node disagrees, and this one serves because older releases cannot decide
 	problem   string // set if another node disagrees, and this one does not serve
 }
 
@@ -125,7 +124,7 @@ func (n *node) askPartitions(ctx context.Context, voters, others []string) (repo
 			if name != n.cfg.Name {
 				r, err = rpc.Call[partitionReport](ctx, n.transport, name, methodPartition, struct{}{})
 			}
-			if err != nil && !rpc.UnknownMethod(err) {
+			if err != nil {
 				responses <- nil
 				return
 			}
@@ -151,7 +150,7 @@ func judgePartition(own string, reports []partitionReport, voters int, was parti
 		if r.votes {
 			counts[r.Partition]++
 		}
-		switch wins := r.Confirmed || (r.Partition != "" && counts[r.Partition] > voters/2); {
+		switch wins := r.Confirmed || counts[r.Partition] > voters/2; {
 		case wins && r.Partition == own:
 			return partitionVerdict{serves: true, confirmed: own}
 		case wins:
@@ -159,20 +158,12 @@ func judgePartition(own string, reports []partitionReport, voters int, was parti
 				"configuration, and restart it. To change the partition on purpose, stop all nodes before you "+
 				"start any", own, r.Partition)
 			return partitionVerdict{confirmed: r.Partition, problem: problem}
-		case r.votes && r.Partition != "" && r.Partition != own:
+		case r.votes && r.Partition != own:
 			other = r.Partition
 		}
 	}
 
-	switch {
-	case was.serves, counts[own]+counts[""] > voters/2: // Older releases agree with anyone.
-		v := partitionVerdict{serves: true}
-		if other != "" {
-			v.dissent = fmt.Sprintf("this node's partition is %q, but another voter's is %q, so one of them ignores "+
-				"Deny statements: correct the wrong 'partition' setting, and restart that node", own, other)
-		}
-		return v
-	case other != "":
+	if other != "" {
 		return partitionVerdict{problem: fmt.Sprintf("its partition is %q, another voter's is %q, and no majority "+
 			"decides: start the other voters, or correct the wrong 'partition' setting and restart that node", own,
 			other)}

@@ -107,6 +107,9 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	for _, text := range files.warnings(cfg, time.Now()) {
 		s.log.Warn(text)
 	}
+	if err := checkVoters(context.Background(), cfg, files, hooks, true); err != nil {
+		return nil, err
+	}
 	if hooks.Version == "" {
 		hooks.Version = "dev"
 	}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -32,7 +31,7 @@ func (all healthWarnings) fields() (string, *[]wire.NodeWarning) {
 	}
 	var texts []string
 	for _, w := range all {
-		if !w.Code.IsReminder() { // Before release 5, doctor fails for any text in Warning.
+		if !w.Code.IsReminder() {
 			texts = append(texts, w.Text)
 		}
 	}
@@ -42,7 +41,10 @@ func (all healthWarnings) fields() (string, *[]wire.NodeWarning) {
 // warnings returns the node's current warnings.
 func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	all := clusterWarnings(st, initialized)
-	all.add(wire.WarningPartition, cmp.Or(n.partition.problem(), n.partition.verdict.Load().dissent))
+	all.add(wire.WarningPartition, n.partition.problem())
+	for _, refusal := range n.cluster.OldPeers() {
+		all.add(wire.WarningOldPeer, refusal)
+	}
 	all.add(wire.WarningRestarting, n.restartWarning())
 	all.add(wire.WarningCutOff, n.cutOffWarning())
 	all.add(wire.WarningScheduleHeld, n.onHoldWarning())
@@ -55,9 +57,8 @@ func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 			": 'lockstep operator open-item list'")
 	}
 	if sites := n.cluster.Uncompared(); len(sites) > 0 {
-		all.add(wire.WarningNotCompared, "a merge below level 5 of the data format may have omitted changes; once "+
-			"the cluster is at level 5, run '"+
-			sitename.Rejoin(sites[0])+" --unseal'")
+		all.add(wire.WarningNotCompared, "a merge below level 5 of the data format may have omitted changes: "+
+			"run '"+sitename.Rejoin(sites[0])+" --unseal'")
 	}
 	return append(all, n.watch.current()...)
 }

@@ -129,7 +129,7 @@ func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 		withCode(wire.WarningConnectionsAbandoned, w.abandonment.check(w.node.doors.Connections(), now)),
 		withCode(wire.WarningAccountFull, w.node.accountWarnings()),
 		w.node.limitWarnings(),
-		withCode(wire.WarningLimitReminder, w.node.recoveryWarnings()), // Older commands fail at a new code.
+		withCode(wire.WarningLimitReminder, w.node.recoveryWarnings()),
 		withCode(wire.WarningKMIPClientExpiry, w.node.kmipClientWarnings(now)),
 		withCode(wire.WarningAuditDegraded, w.node.auditWarnings()),
 	)

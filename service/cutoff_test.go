@@ -44,7 +44,7 @@ func farNode(w *servicetest.World) *servicetest.Node {
 }
 
 func TestSessionsOfACutOffNodeEndWithItsLease(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	user := w.NewUser(t, "app", servicetest.Permit("sts:AssumeRole", "*"))
 	role := w.NewRole(t, "app", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "user/app")),
 		servicetest.Permit("kms:GenerateRandom", "*"))
@@ -83,7 +83,7 @@ func TestSessionsOfACutOffNodeEndWithItsLease(t *testing.T) {
 }
 
 func TestChainedSessionsEndWithTheLeaseToo(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	user := w.NewUser(t, "app", servicetest.Permit("sts:AssumeRole", "*"))
 	role := w.NewRole(t, "app", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.Permit("sts:AssumeRole", "*"))
@@ -102,25 +102,22 @@ func TestChainedSessionsEndWithTheLeaseToo(t *testing.T) {
 	}
 }
 
-// Release 2 cannot read a token with NotAfter. Its absence shows in a chained session, which has its full hour.
-func TestSessionsCarryTheLeaseOnlyFromLevel3(t *testing.T) {
+func TestChainedSessionsEndWithTheLease(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	user := w.NewUser(t, "app", servicetest.Permit("sts:AssumeRole", "*"))
 	role := w.NewRole(t, "app", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.Permit("sts:AssumeRole", "*"))
 	q := &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "app"}
-	for _, want := range []time.Duration{time.Hour, time.Minute} {
-		w.TakeLevel()
-		far := farNode(w.World)
-		far.CutOffFor(time.Minute)
-		first, err := far.Do(user, kms.OpAssumeRole, q)
-		servicetest.Want(t, "AssumeRole", err, "")
-		token := servicetest.Bearer(first.(*kms.SessionAnswer).SessionToken)
-		chained, err := servicetest.DoWithProof(farNode(w.World), token, kms.OpAssumeRole, q)
-		servicetest.Want(t, "chaining", err, "")
-		if got := chained.(*kms.SessionAnswer).Expiration.Sub(kms.Time(w.Cluster.Now())); got != want {
-			t.Errorf("at level %d the chained session lasts %v", w.State().Level(), got)
-		}
+	far := farNode(w.World)
+	far.CutOffFor(time.Minute)
+	first, err := far.Do(user, kms.OpAssumeRole, q)
+	servicetest.Want(t, "AssumeRole", err, "")
+	token := servicetest.Bearer(first.(*kms.SessionAnswer).SessionToken)
+	chained, err := servicetest.DoWithProof(farNode(w.World), token, kms.OpAssumeRole, q)
+	servicetest.Want(t, "chaining", err, "")
+	got := chained.(*kms.SessionAnswer).Expiration.Sub(kms.Time(w.Cluster.Now()))
+	if got != time.Minute {
+		t.Errorf("the chained session lasts %v, want a minute", got)
 	}
 }
 
@@ -136,7 +133,7 @@ func TestMaterialExpiresWhileCutOff(t *testing.T) {
 }
 
 func testExpiryWhileCutOff(t *testing.T, changeKey func(body any)) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key := alice.NewKey(t, &kms.CreateKeyRequest{Origin: kms.OriginExternal}).KeyID
 	q := servicetest.ImportRequest(t, w, key, make([]byte, 32))
 	q.ExpirationModel, q.ValidTo = kms.MaterialExpires, w.After(48*time.Hour)
@@ -166,7 +163,7 @@ func TestLoginWaitsUntilTheNodeIsCutOff(t *testing.T) {
 }
 
 func TestMinIndexWhileCutOff(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	decrypt := &kms.DecryptRequest{CiphertextBlob: alice.Encrypt(t, key)}
 	ahead := func(epoch uint64, op *kms.Operation, request any) error {

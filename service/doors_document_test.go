@@ -26,9 +26,6 @@ func TestDocumentIsTrue(t *testing.T) {
 		}
 		what := rt.Method + " " + rt.Path
 		f, op, described := newFront(t), rt.Operation, document.Operation(t, rt.Method, rt.Path)
-		if rt.Name == "RetireKeyVersions" {
-			f.TakeLevel()
-		}
 		w := restWay(rt)
 		request := f.requestOf(t, w, op)
 		if r, ok := request.(*kms.DecryptRequest); ok && strings.Contains(rt.Path, "{key}") {

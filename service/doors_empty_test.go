@@ -196,7 +196,6 @@ func (t *emptyWalk) compare(w way, name string, fields collections, prepare func
 	send := func(path, value string) (doorResult, string) {
 		if f == nil {
 			f = newFront(t.T)
-			f.TakeLevel()
 			valid = prepare(f)
 		}
 		a := f.ask(t.T, w, withField(valid(), path, value), f.Root)

@@ -176,7 +176,7 @@ func TestEveryChangeIsDecidedAgain(t *testing.T) {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
-			w, _ := st.NewestWorld(t, options)
+			w, _ := st.AliceWorld(t, options)
 			r := newRival(t, w)
 			s := w.NewSubject(t, w.Root, op, "alias/a")
 			request := changeRequest(t, w, op, s)
@@ -214,7 +214,7 @@ func TestBackgroundWorkIsDecidedAgain(t *testing.T) {
 		"erasure": kms.OpDestroyObject,
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, _ := st.NewestWorld(t, st.Options{})
+			w, _ := st.AliceWorld(t, st.Options{})
 			s := w.NewSubject(t, w.Root, op, "alias/a")
 			w.Must(t, s.Caller, op, changeRequest(t, w, op, s))
 			w.Advance(366 * st.Day)
@@ -243,7 +243,7 @@ func TestChangesOfDifferentObjectsDoNotConflict(t *testing.T) {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
-			w, _ := st.NewestWorld(t, st.TwoRegions)
+			w, _ := st.AliceWorld(t, st.TwoRegions)
 			a := w.NewSubject(t, w.Root, op, "alias/a")
 			b := w.NewSubject(t, w.Root, op, "alias/b")
 			w.SetFaults(st.BeforeFirstProposal(func() { w.Must(t, b.Caller, op, st.ValidRequests[op].Request(b)) }))
@@ -257,7 +257,7 @@ func TestChangesOfDifferentObjectsDoNotConflict(t *testing.T) {
 }
 
 func TestMountDoesNotConflictWithOtherFolders(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/busy/a", "", 1))
 	other := w.LaggingNode(t)
 	do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/busy/b", "", 1))
@@ -268,18 +268,18 @@ func TestMountDoesNotConflictWithOtherFolders(t *testing.T) {
 }
 
 func TestUnguardedReadIsConfirmed(t *testing.T) {
-	w := st.NewWorld(t, st.Options{})
-	w.TakeLevel()
-	w.TakeLevel() // At level 3, the keys in a mount have no guard.
-	w.Must(t, w.Alice, kms.OpCreateMount, &kms.CreateMountRequest{Path: "pay", Type: kms.MountTransit})
+	w, do := st.AliceWorld(t, st.Options{})
 	lagging := w.LaggingNode(t)
-	w.Must(t, w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: kms.MountedAlias("pay", "a")})
-	_, err := lagging.Do(w.Alice, kms.OpDeleteMount, &kms.MountRequest{Path: "pay"})
-	st.Want(t, "removing a mount with a key", err, kms.CodeInvalidState)
+	do.NewStore(t, "a") // The names of key stores have no guard.
+	_, err := lagging.Do(w.Alice, kms.OpCreateCustomKeyStore, st.CreateStoreRequest("a"))
+	st.Want(t, "a second store of that name", err, kms.CodeKeyStoreNameInUse)
+	if n := lagging.Counts().Proposals; n != 0 {
+		t.Errorf("got %d proposals, want none", n)
+	}
 }
 
 func TestMoreReadsThanGuards(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	principals := []string{st.AliceRoot}
 	for i := range fsm.MaxGuards + 1 {
 		do.Must(t, kms.OpCreateUser, &kms.CreateUserRequest{Name: fmt.Sprint("u", i)})
@@ -305,7 +305,7 @@ func TestEveryReadIsRecorded(t *testing.T) {
 			RequireLevel RequireLevelOfSetting Taken
 			Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering TokenEpoch TokenEpochEnded
 			PutApprovers Discard PutDiscard`)
-	w, _ := st.NewestWorld(t, st.Options{})
+	w, _ := st.AliceWorld(t, st.Options{})
 	raw, _ := kms.KeyIDBytes(w.CreateKey(w.Alice))
 	view := w.Catalog.View()
 	key, _ := view.Key(st.AliceScope, raw)

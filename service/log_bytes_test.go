@@ -11,7 +11,6 @@ import (
 // bench/README.md quotes the figures that this test logs.
 func TestBytesInTheLog(t *testing.T) {
 	c := servicetest.New(t)
-	c.TakeLevel()
 	n := c.Node(servicetest.Options{})
 	var txns []fsm.Txn
 	n.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) { txns = append(txns, *txn) }})

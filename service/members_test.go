@@ -355,9 +355,12 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 			_, err := w.Do(who, op, q.Interface())
 			text := w.Lines()[before:]
 			var record map[string]any
-			// Only the first record is the call's own. A key that is created with an alias has a second one.
-			if err := json.NewDecoder(bytes.NewReader(text)).Decode(&record); err != nil {
-				t.Fatal(err)
+			// The records of side effects, such as a new managed key, may come before or after the call's own.
+			for records := json.NewDecoder(bytes.NewReader(text)); record["eventType"] != "AwsApiCall"; {
+				record = nil
+				if err := records.Decode(&record); err != nil {
+					t.Fatalf("%s has no record: %v", op.Name, err)
+				}
 			}
 			shown := map[string][]string{}
 			leaves(record["requestParameters"], "", shown)

@@ -94,7 +94,7 @@ func TestQueuedCreateKeyGeneratesNothingAfterARevocation(t *testing.T) {
 // Batches alternate between a core and the key store. Writes meanwhile must neither fail them nor leak a turn.
 func TestBatchesOutlastWritesInAQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+		w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 		key := alice.NewKey(t, servicetest.KeyIn(alice.NewStore(t, "hsm"), "k")).KeyID
 		w.Proxy.SetFault(func(*keystoretest.Exchange) { time.Sleep(130 * time.Millisecond) })
 		batch := &kms.EncryptBatchRequest{KeyID: key,
@@ -144,7 +144,7 @@ func TestARequestInAQueue(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				closing, stop := context.WithCancel(t.Context())
 				defer stop()
-				base, alice := servicetest.NewestWorld(t, servicetest.Options{Closing: closing})
+				base, alice := servicetest.AliceWorld(t, servicetest.Options{Closing: closing})
 				w := &world{World: base}
 				key := alice.NewKey(t, servicetest.KeyIn(alice.NewStore(t, "hsm"), "k")).KeyID
 				hang := make(chan struct{})

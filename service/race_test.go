@@ -400,4 +400,4 @@ var adminOps = []*kms.Operation{kms.OpSeal, kms.OpAllowMember, kms.OpRemoveMembe
 	kms.OpDemoteMember, kms.OpTransferLeadership, kms.OpSetSiteBound, kms.OpSwitchoverSite,
 	kms.OpTakeLevel, kms.OpHoldLevel,
 	kms.OpRejoinSite, kms.OpAcceptOpenItems, kms.OpDismissOpenItems,
-	kms.OpMergeSnapshot, kms.OpStageSnapshot, kms.OpRestoreSnapshot, kms.OpReleaseRestored, kms.OpRelease}
+	kms.OpMergeSnapshot, kms.OpStageSnapshot, kms.OpRestoreSnapshot, kms.OpRelease}

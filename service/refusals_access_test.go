@@ -39,7 +39,7 @@ func appRoleRecord(ids catalog.IDs) fsm.Ref {
 }
 
 func TestRoleWithUnreadableTrustPolicyTrustsNobody(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.SessionOptions)
+	w, _ := st.AliceWorld(t, st.SessionOptions)
 	carl := w.As(w.NewCarl(t))
 	arn := w.NewRole(t, "app", st.TrustPolicy(st.AliceRoot), st.AllowAll)
 	assume := &kms.AssumeRoleRequest{RoleARN: arn, RoleSessionName: "test"}
@@ -51,7 +51,7 @@ func TestRoleWithUnreadableTrustPolicyTrustsNobody(t *testing.T) {
 
 // Such a session would begin at the time of the revocation, and so outlast its duration.
 func TestRoleRevokedInTheFutureIssuesNoSession(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.SessionOptions)
+	w, alice := st.AliceWorld(t, st.SessionOptions)
 	carl := w.As(w.NewCarl(t))
 	arn := w.NewRole(t, "app", st.TrustPolicy(st.AliceRoot), st.AllowAll)
 	assume := &kms.AssumeRoleRequest{RoleARN: arn, RoleSessionName: "test"}
@@ -64,7 +64,7 @@ func TestRoleRevokedInTheFutureIssuesNoSession(t *testing.T) {
 }
 
 func TestUnsafeLoginSettingsAreRefused(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	w.NewRole(t, "app", st.TrustPolicy(st.AliceRoot), st.AllowAll)
 	w.NewCarl(t)
 	w.NewKMIPClient(t, w.Alice, "db", st.KMIPScope)
@@ -88,7 +88,7 @@ func TestUnsafeLoginSettingsAreRefused(t *testing.T) {
 }
 
 func TestSessionsCannotExtendThemselves(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.SessionOptions)
+	w, _ := st.AliceWorld(t, st.SessionOptions)
 	session := w.NewSession(t, w.Alice, "app", st.AllowAll)
 	child := &iam.ChildRequest{DurationSeconds: 60}
 	session.Must(t, kms.OpGetSessionToken, child)
@@ -103,7 +103,7 @@ func TestSessionsCannotExtendThemselves(t *testing.T) {
 }
 
 func TestGrantTokensWorkOnlyAsIssued(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.TwoRegions)
+	w, alice := st.AliceWorld(t, st.TwoRegions)
 	genuine := &kms.RetireGrantRequest{GrantToken: w.Grant(t, st.GrantRequest(w.CreateKey(w.Alice))).GrantToken}
 	w.WantRefused(t, "another region", w.In(st.SecondRegion), kms.OpRetireGrant, genuine, kms.CodeAccessDenied)
 
@@ -124,7 +124,7 @@ func TestGrantTokensWorkOnlyAsIssued(t *testing.T) {
 }
 
 func TestDryRunReturnsNoTokenOfAnExistingGrant(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	q := st.GrantRequest(w.CreateKey(w.Alice))
 	q.Name = "named"
 	w.Grant(t, q)
@@ -151,7 +151,7 @@ func TestRoleWithUnreadableTrustPolicyRefusesWebIdentities(t *testing.T) {
 
 // A stored token is valid only through its record, which counts its uses and can be revoked.
 func TestSealedSessionCannotPoseAsAStoredToken(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.SessionOptions)
+	w, _ := st.AliceWorld(t, st.SessionOptions)
 	arn := w.NewRole(t, "app", st.TrustPolicy(st.AliceRoot), st.AllowAll)
 	issued := w.Assume(t, w.NewCarl(t), &kms.AssumeRoleRequest{RoleARN: arn})
 	v := w.Catalog.View()

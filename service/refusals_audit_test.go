@@ -48,7 +48,7 @@ func TestWithheldResponseNeedsItsAuditRecord(t *testing.T) {
 }
 
 func TestAuditHeadIsNotAnchoredWithoutAKey(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.Options{})
+	w, _ := st.AliceWorld(t, st.Options{})
 	before := w.State().Index()
 	st.Want(t, "anchor", w.AnchorAudit(t.Context(), chain.Head{Seq: 9, Time: 1}), kms.CodeNotFound)
 	if w.State().Index() != before {
@@ -57,7 +57,7 @@ func TestAuditHeadIsNotAnchoredWithoutAKey(t *testing.T) {
 }
 
 func TestContendedAnchorIsNotReportedAsStored(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.Options{})
+	w, _ := st.AliceWorld(t, st.Options{})
 	_, err := w.AuditAnchor(t.Context())
 	st.Want(t, "create the audit key", err, "")
 	w.SetFaults(st.Faults{BeforePropose: func(*fsm.Txn) {

@@ -11,14 +11,14 @@ import (
 )
 
 func TestKeyIsNotDeletedByTheOtherFormOfItsID(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	other := "mrk-" + strings.ReplaceAll(w.CreateKey(w.Alice), "-", "")
 	w.WantRefused(t, "delete", alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: other},
 		kms.CodeNotFound)
 }
 
 func TestPolicyIsNotResetDuringDestruction(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.Options{})
+	w, _ := st.AliceWorld(t, st.Options{})
 	key := w.CreateKey(w.Alice)
 	w.ScheduleDeletion(t, key, 7)
 	w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(st.AliceScope, key) },
@@ -30,7 +30,7 @@ func TestPolicyIsNotResetDuringDestruction(t *testing.T) {
 }
 
 func TestSecretOfADeletedKeyGetsNoOtherKeySilently(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	key := w.CreateKey(w.Alice)
 	alice.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/a", key, 1))
 	alice.Must(t, kms.OpDestroySecretVersions, &kms.SecretVersionsRequest{Name: "kv/a", Versions: []int{1}})
@@ -43,7 +43,7 @@ func TestSecretOfADeletedKeyGetsNoOtherKeySilently(t *testing.T) {
 }
 
 func TestRetryDoesNotAcknowledgeADestroyedSecret(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	key := w.CreateKey(w.Alice)
 	retry := st.Caller(func(op *kms.Operation, request any) (any, error) {
 		call := st.Call(w.Alice, op, request)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestTuningNeedsTheRightForEveryName(t *testing.T) {
-	w, do := st.NewestWorld(t, st.TwoRegions)
+	w, do := st.AliceWorld(t, st.TwoRegions)
 	for i, row := range []struct {
 		effect, element, resource string
 		allowed                   bool
@@ -60,7 +60,7 @@ func TestWritesDestroyWhatWasAnnounced(t *testing.T) {
 	if validate.Named("SecretVersions").Max != retention.MaxVersions {
 		t.Error("requests have another limit of versions than secrets")
 	}
-	_, do := st.NewestWorld(t, st.Options{})
+	_, do := st.AliceWorld(t, st.Options{})
 	for i, row := range []struct{ own, mount, doomed int }{{1, 0, 5}, {0, 0, 0}, {0, 2, 4}, {4, 2, 2}, {1, 6, 0}} {
 		path := fmt.Sprint("m", i)
 		name := path + "/a"
@@ -82,7 +82,7 @@ func TestWritesDestroyWhatWasAnnounced(t *testing.T) {
 }
 
 func TestOnlyMissingVersionsAreRefused(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/a", "", 1))
 	w.WantRefused(t, "a mistyped version", do, kms.OpDestroySecretVersions,
 		&kms.SecretVersionsRequest{Name: "kv/a", Versions: []int{98, 99}}, kms.CodeNotFound)
@@ -90,7 +90,7 @@ func TestOnlyMissingVersionsAreRefused(t *testing.T) {
 
 // The commands and Vault's door advise to raise the secret's own limit.
 func TestAdviceKeepsVersionsAtRisk(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/a", "", 1))
 	tuning := &kms.UpdateMountRequest{Path: "kv", MaxVersions: new(1)}
 	named := do.Must(t, kms.OpUpdateMount, tuning).(*kms.MountAnswer).SecretsAtRisk

@@ -18,7 +18,7 @@ func overtakenBy(w *servicetest.World, rival func()) *servicetest.Node {
 
 func TestConcurrentMountsDoNotNest(t *testing.T) {
 	for first, second := range map[string]string{"team": "team/app", "team/app": "team"} {
-		w, do := servicetest.NewestWorld(t, servicetest.Options{})
+		w, do := servicetest.AliceWorld(t, servicetest.Options{})
 		n := overtakenBy(w, func() {
 			do.Must(t, kms.OpCreateMount, &kms.CreateMountRequest{Path: first, Type: kms.MountKV})
 		})
@@ -28,7 +28,7 @@ func TestConcurrentMountsDoNotNest(t *testing.T) {
 }
 
 func TestMountStaysForASecretThatIsCreatedMeanwhile(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	do.Must(t, kms.OpCreateMount, &kms.CreateMountRequest{Path: "team", Type: kms.MountKV})
 	n := overtakenBy(w, func() { do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("team/a", "", 1)) })
 	_, err := n.Do(w.Alice, kms.OpDeleteMount, &kms.MountRequest{Path: "team"})
@@ -36,7 +36,7 @@ func TestMountStaysForASecretThatIsCreatedMeanwhile(t *testing.T) {
 }
 
 func TestConcurrentRevocationsInOneListBothHold(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	var tokens []string
 	for i := 0; len(tokens) < 2; i++ {
 		id := fmt.Sprint("ASIA", i)

@@ -49,7 +49,7 @@ func alicesRequest(t *testing.T, w *servicetest.World, op *kms.Operation) (servi
 func TestEveryKindCountsOrHasACap(t *testing.T) {
 	for _, kind := range fsm.Kinds() {
 		t.Run(kind.String(), func(t *testing.T) {
-			w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+			w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 			b := catalog.KindOf(kind).Limit
 			switch op := b.CountedIn; {
 			case op != nil:
@@ -104,7 +104,7 @@ func TestWhatAFullAccountCanDo(t *testing.T) {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
-			w, _ := servicetest.NewestWorld(t, servicetest.TwoRegions)
+			w, _ := servicetest.AliceWorld(t, servicetest.TwoRegions)
 			who, request := alicesRequest(t, w, op)
 			low := servicetest.TwoRegions
 			low.Limits.MaxKeyBytes = 1

@@ -213,14 +213,11 @@ func TestCancelReachesTheHandler(t *testing.T) {
 	}
 }
 
-// A call continues the caller's trace on the other node. If that node runs an earlier release, the call works without
-// the trace.
+// A call continues the caller's trace on the other node.
 func TestTraceReachesTheHandler(t *testing.T) {
 	n := newNetwork(t)
-	before := n.config("c")
-	before.noExtensions = true
-	a, b, c := n.node("a"), n.node("b"), n.start(before)
-	for _, node := range []*Transport{a, b, c} {
+	a, b := n.node("a"), n.node("b")
+	for _, node := range []*Transport{a, b} {
 		node.Handle("trace", AnyPeer, func(ctx context.Context, _ Peer, payload []byte) ([]byte, error) {
 			return append(payload, trace.From(ctx).Trace.String()...), nil
 		})
@@ -234,8 +231,6 @@ func TestTraceReachesTheHandler(t *testing.T) {
 	}{
 		{a, "b", traced, "of " + someTrace.String()},
 		{a, "b", timeoutContext(t), "of "},
-		{a, "c", traced, "of "},
-		{c, "a", traced, "of " + someTrace.String()},
 	} {
 		if answer, err := row.from.Call(row.ctx, row.to, "trace", []byte("of ")); err != nil || string(answer) != row.want {
 			t.Errorf("from %s to %s: %q, %v", row.from.cfg.Name, row.to, answer, err)

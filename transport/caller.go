@@ -212,10 +212,7 @@ func (l *callLink) run() {
 }
 
 func (l *callLink) roundTrip(ctx context.Context, method string, payload []byte) ([]byte, error) {
-	q := request{method: method, payload: payload}
-	if l.stream.peer.Extensions&extensionTraced != 0 {
-		q.trace = trace.From(ctx).Trace
-	}
+	q := request{method: method, payload: payload, trace: trace.From(ctx).Trace}
 	if deadline, ok := ctx.Deadline(); ok {
 		q.timeout = max(time.Until(deadline), time.Millisecond)
 	}

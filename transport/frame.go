@@ -27,8 +27,6 @@ import (
 //	fault     code: length 1 | text; message      the handler's error
 //	rejection code: length 1 | text; message      the handler was not run
 //
-// A traced request is sent only to a peer whose hello announces support for it. Other peers get a plain request.
-//
 // Either side can send ping and pong frames, which have id 0 and no body. A call id is never reused on a connection. A
 // frame over the receiver's limit is skipped and rejected. A frame over 16 MiB plus overhead closes the connection.
 const (

@@ -23,12 +23,12 @@ import (
 // and the bodies are
 //
 //	hello    protocol 4 | feature level 4 | cluster id | node id | name | api addr | peer addr | version
-//	         extensions 4 | epoch 8
+//	         extensions 4 | epoch 8 | release 4
 //	accept   empty
 //	refusal  code: length 1 | text; the rest is the message (cut at 512 bytes)
 //
-// Each text in a hello is a length byte followed by printable ASCII. Earlier releases leave out the extensions and the
-// epoch. Trailing bytes are ignored, so that a later release can append fields.
+// Each text in a hello is a length byte followed by printable ASCII. Earlier releases leave out some or all of the
+// last three fields. Trailing bytes are ignored, so that a later release can append fields.
 const (
 	kindHello   = 1
 	kindAccept  = 2
@@ -47,7 +47,7 @@ var (
 )
 
 // The extensions, as bits of Hello.Extensions.
-const extensionTraced = 1 // traced requests
+const extensionTraced = 1 // traced requests, which release 9 sends only to a peer that announces them
 
 func (h *Hello) texts() [6]*string {
 	return [6]*string{&h.ClusterID, &h.NodeID, &h.Name, &h.APIAddr, &h.PeerAddr, &h.Version}
@@ -63,12 +63,9 @@ func encodeHello(h Hello) ([]byte, error) {
 		b = append(b, byte(len(*text)))
 		b = append(b, *text...)
 	}
-	if h.Extensions != 0 {
-		b = binary.BigEndian.AppendUint32(b, h.Extensions)
-	}
-	if h.Extensions != 0 && h.Epoch != 0 {
-		b = binary.BigEndian.AppendUint64(b, h.Epoch)
-	}
+	b = binary.BigEndian.AppendUint32(b, h.Extensions)
+	b = binary.BigEndian.AppendUint64(b, h.Epoch)
+	b = binary.BigEndian.AppendUint32(b, h.Release)
 	return b, nil
 }
 
@@ -96,6 +93,9 @@ func decodeHello(b []byte) (Hello, error) {
 	}
 	if len(b) >= 12 {
 		h.Epoch = binary.BigEndian.Uint64(b[4:])
+	}
+	if len(b) >= 16 {
+		h.Release = binary.BigEndian.Uint32(b[12:])
 	}
 	return h, nil
 }

@@ -90,9 +90,6 @@ func (t *Transport) checkChannel(channel Channel) error {
 func (t *Transport) localHello() Hello {
 	h := t.cfg.Local()
 	h.Protocol, h.Extensions = ProtocolVersion, extensionTraced
-	if t.cfg.noExtensions {
-		h.Extensions = 0
-	}
 	h.Name = t.cfg.Name
 	return h
 }

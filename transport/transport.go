@@ -65,6 +65,7 @@ type Hello struct {
 	Version      string
 	Extensions   uint32 // protocol extensions that the node supports; filled in by the transport
 	Epoch        uint64 // the latest cluster epoch that the node knows of; 0 if none
+	Release      uint32 // 0 before release 10
 }
 
 // Peer is a node at the other end of a stream, as it was when the stream opened.
@@ -76,7 +77,7 @@ type Peer struct {
 	DialedAt string // the host:port that this node dialed; unlike PeerAddr, not supplied by the peer
 }
 
-// Config configures a Transport. Cert, CA, Name, Local and either Listen or Listener are required.
+// Config configures a Transport. Cert, CA, Name and Local are required. Without Listen or Listener, it only dials.
 type Config struct {
 	Listen   string          // TCP address to listen on; unused when Listener is set
 	Listener net.Listener    // closed by Close
@@ -92,8 +93,8 @@ type Config struct {
 	// must not block. If Check is nil, every node certified by the CA is accepted.
 	Check func(Peer) error
 	// Ready reports whether all handlers have been registered. Until then, a call without a handler fails with
-	// CodeStarting, because CodeUnknownMethod could make the peer think that this node runs an earlier release. If
-	// Ready is nil, the node is always ready.
+	// CodeStarting, because CodeUnknownMethod would keep the peer from trying again. If Ready is nil, the
+	// node is always ready.
 	Ready func() bool
 	// Resolve returns the host:port of a node. It is called for each dial. If Resolve is nil, no name can be resolved.
 	Resolve func(name string) (addr string, err error)
@@ -109,8 +110,6 @@ type Config struct {
 	// The default is 1 s.
 	KeepAlive time.Duration
 	Logger    *slog.Logger // nil discards all output
-
-	noExtensions bool // for tests: announce no extensions, like earlier releases
 }
 
 // Stats counts what a Transport has done since New.
@@ -159,7 +158,7 @@ func New(cfg Config) (*Transport, error) {
 		return nil, err
 	}
 	listener := cfg.Listener
-	if listener == nil {
+	if listener == nil && cfg.Listen != "" {
 		var err error
 		if listener, err = net.Listen("tcp", cfg.Listen); err != nil {
 			return nil, fmt.Errorf("transport: %w", err)
@@ -178,7 +177,9 @@ func New(cfg Config) (*Transport, error) {
 	t.creds.Store(newCredentials(cfg.Cert, cfg.CA))
 	t.raft = newRaftLayer(t)
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.tasks.Go(t.listen)
+	if listener != nil {
+		t.tasks.Go(t.listen)
+	}
 	return t, nil
 }
 
@@ -229,7 +230,10 @@ func (t *Transport) Close() error {
 	t.mu.Unlock()
 
 	t.cancel()
-	err := t.listener.Close()
+	var err error
+	if t.listener != nil {
+		err = t.listener.Close()
+	}
 	for _, s := range open {
 		_ = s.Close()
 	}

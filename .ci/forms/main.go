@@ -1,4 +1,4 @@
-// Command forms lists two forms of Go that are hard to read, as "FILE:LINE: text":
+// Command forms lists three forms of Go that are hard to read, as "FILE:LINE: text":
 //
 //	go run ./.ci/forms FILE...
 package main
@@ -9,6 +9,7 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
+	"slices"
 )
 
 func main() {
@@ -34,6 +35,9 @@ func check(node ast.Node, report func(token.Pos, string)) {
 	switch n := node.(type) {
 	case *ast.IfStmt:
 		head = n.Init
+		if assignsInHead(n) {
+			report(n.Init.Pos(), "an assignment in the head of an if: put it on a line of its own")
+		}
 	case *ast.SwitchStmt:
 		head = n.Init
 	case *ast.BinaryExpr:
@@ -47,4 +51,17 @@ func check(node ast.Node, report func(token.Pos, string)) {
 	if call, ok := head.(*ast.ExprStmt); ok {
 		report(call.Pos(), "a call in the head of an if or switch: put it on a line of its own")
 	}
+}
+
+// assignsInHead reports whether the head of an if sets an existing variable other than err or ok. A declaration is
+// fine, because it ends with the statement.
+func assignsInHead(n *ast.IfStmt) bool {
+	set, ok := n.Init.(*ast.AssignStmt)
+	if !ok || set.Tok == token.DEFINE {
+		return false
+	}
+	return !slices.ContainsFunc(set.Lhs, func(target ast.Expr) bool {
+		name, ok := target.(*ast.Ident)
+		return ok && (name.Name == "err" || name.Name == "ok")
+	})
 }

@@ -133,7 +133,7 @@ func (c Change) edit(r *names.Resolver, asked []right) (had, rights []right, err
 }
 
 // maxIndented is the number of inline policies from which new ones have no white space, which saves a third of their
-// size. The first ones are indented, because the commands of release 4 recognize only that form.
+// size. The first ones are indented, because people read them.
 const maxIndented = 27
 
 // wantsCompact reports whether to write the policy without white space. An existing policy keeps its form.

@@ -40,9 +40,6 @@ func WhoCan(r *names.Resolver, q kms.WhoCanAccessRequest, b Bound) (*kms.WhoCanA
 		if err != nil {
 			return nil, err
 		}
-		if page.Resource == "" { // During an upgrade, any page may come from an older node.
-			fromVerdicts(page)
-		}
 		all.Resource = cmp.Or(all.Resource, page.Resource)
 		all.Allowed = append(all.Allowed, page.Allowed...)
 		all.Others = append(all.Others, page.Others...)
@@ -56,34 +53,17 @@ func WhoCan(r *names.Resolver, q kms.WhoCanAccessRequest, b Bound) (*kms.WhoCanA
 	}
 }
 
-// fromVerdicts completes an older node's response, which has only the verdicts on requests without context.
-func fromVerdicts(a *kms.WhoCanAnswer) {
-	for _, v := range a.Allowed {
-		a.Principals = append(a.Principals, rowOf(v, kms.AccessYes, ""))
-	}
-	for _, other := range a.Others {
-		a.Principals = append(a.Principals, kms.PrincipalAccess{Principal: other, Type: "other-account",
-			Access: kms.AccessConditional, Condition: "if both the key and their own account allow this action"})
-	}
-	a.NotChecked = append(a.NotChecked, "conditional access and access through roles")
-	a.Warnings = append(a.Warnings, "This list may be incomplete, because the node runs release 4 or earlier.")
-}
-
 // AddSimulation adds the result for one identity to a review that is made of simulations.
 func AddSimulation(a *kms.WhoCanAnswer, s *kms.SimulateAnswer) {
-	reason := "you lack the permission " + kms.OpWhoCanAccess.Action
-	if s.Access == "" {
-		reason = "the node runs release 4 or earlier"
-		a.NotChecked = appendNew(a.NotChecked, "conditional access", "permissions on keys or on a folder's contents")
-	}
-	a.Warnings = appendNew(a.Warnings, "This list may be incomplete, because "+reason+".")
+	a.Warnings = appendNew(a.Warnings,
+		"This list may be incomplete, because you lack the permission "+kms.OpWhoCanAccess.Action+".")
 	a.NotChecked = appendNew(a.NotChecked, "access through roles", "suspended identities", "whether the name exists")
 	switch v := s.Verdict; {
 	case s.Access == kms.AccessNo:
 	case v.Decision == "allowed":
 		a.Allowed = append(a.Allowed, v)
-		a.Principals = append(a.Principals, rowOf(v, cmp.Or(s.Access, kms.AccessYes), s.Condition))
-	case s.Access != "": // The verdict may name a policy that denies.
+		a.Principals = append(a.Principals, rowOf(v, s.Access, s.Condition))
+	default: // The verdict may name a policy that denies.
 		a.Principals = append(a.Principals, rowOf(kms.Verdict{PrincipalARN: v.PrincipalARN}, s.Access, s.Condition))
 	}
 }
@@ -162,10 +142,7 @@ func ActionNames(actions []string) string {
 	return strings.Join(short, ", ")
 }
 
-func shortName(arn string) string {
-	parts := strings.SplitN(arn, ":", 6)
-	return parts[len(parts)-1]
-}
+func shortName(arn string) string { return names.SplitARN(arn).Resource }
 
 func appendNew(list []string, more ...string) []string {
 	for _, one := range more {

@@ -7,40 +7,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// record holds the fields of an audit record that this package reads.
+// record is an audit record.
 type record struct {
-	EventTime                         time.Time
-	EventName, EventSource, RequestID string
-	SourceIPAddress, UserAgent        string
-	ErrorCode                         kms.Code
-	ErrorMessage, AWSRegion           string
-	RecipientAccountID                string
-	RequestParameters                 map[string]any
-	Resources                         []struct{ ARN string }
-
-	UserIdentity struct {
-		Type, ARN, PrincipalID, AccessKeyID string
-		SessionContext                      struct{ SessionIssuer struct{ ARN string } }
-	}
-	AdditionalEventData struct {
-		Node, Door, Index string
-		Seq               uint64
-		ClaimedIdentity   claim
-
-		ErrorReason, DeniedAction, DeniedResource string
-	}
+	names.Record
+	RequestParameters map[string]any
 }
 
-// claim is an identity that a refused request named, without proof.
-type claim struct {
-	ARN, Reason string
-	Suspended   bool
-}
-
-func (r *record) claim() claim { return r.AdditionalEventData.ClaimedIdentity }
+func (r *record) claim() names.Claim { return r.AdditionalEventData.ClaimedIdentity }
 
 // isClaim reports whether the request was not authenticated. Anyone could have sent it, unless it has a disabledKey.
 func (r *record) isClaim() bool { return r.claim().ARN != "" || r.UserIdentity.Type == "Unknown" }
@@ -141,10 +118,8 @@ func (r *record) mayBeProbe() bool { return r.ErrorCode == kms.CodeNotFound && r
 
 // splitARN returns the account and the resource of an ARN. Other text is taken for a resource.
 func splitARN(arn string) (account, resource string) {
-	if parts := strings.SplitN(arn, ":", 6); len(parts) == 6 && parts[0] == "arn" {
-		return parts[4], parts[5]
-	}
-	return "", arn
+	parts := names.SplitARN(arn)
+	return parts.AccountID, parts.Resource
 }
 
 func local(arn string) string {

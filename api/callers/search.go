@@ -122,7 +122,7 @@ func (s *searcher) read(q query, limit int) (found []*record, all bool) {
 			return found, q.Marker == ""
 		}
 	}
-	s.lacks("The audit search was stopped early. It took too long, or some nodes still run release 8.")
+	s.lacks("The audit search was stopped early, because it took too long.")
 	return found, false
 }
 
@@ -198,7 +198,8 @@ func (s *searcher) noteGaps(q query, page *kms.LookupEventsAnswer) {
 	if q.StartTime != "" && page.Coverage != nil {
 		s.lacks(names.Gaps(page.Coverage)...)
 	}
-	if s.ownAccountOnly = page.OwnAccountOnly; s.ownAccountOnly {
+	s.ownAccountOnly = page.OwnAccountOnly
+	if s.ownAccountOnly {
 		s.lacks("The records of other accounts and of the nodes need the permission " + kms.ActionReadAudit + ".")
 	}
 	if page.SilentNodes == 0 {

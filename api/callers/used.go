@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -86,7 +87,7 @@ func (e *explainer) noteOtherAccounts(name string) {
 		resources = []string{name}
 	}
 
-	partition := strings.Split(e.Who.ARN, ":")[1]
+	partition := names.SplitARN(e.Who.ARN).Partition
 	var others []string
 	for _, a := range page.Accounts {
 		for _, resource := range resources {

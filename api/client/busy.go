@@ -19,7 +19,7 @@ type busyNodes struct {
 	last    error               // guarded by mu
 }
 
-// isBusy reports whether a node refused a request for lack of capacity. Nodes before release 7 do not say so.
+// isBusy reports whether a node refused a request for lack of capacity.
 func isBusy(err error) bool {
 	e, answered := errors.AsType[*Error](err)
 	return answered && e.Err.Code == kms.CodeThrottled && e.Err.Reason == kms.ReasonBusy

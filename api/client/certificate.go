@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 const (
@@ -100,5 +102,7 @@ func (f watchedFile) read() []byte {
 		return nil
 	}
 	content, _ := io.ReadAll(io.LimitReader(file, maxPEMBytes))
-	return bytes.TrimPrefix(content, []byte("\ufeff")) // Some editors add a byte order mark.
+	defer clear(content)
+	decoded, _ := text.Decode(content)
+	return decoded
 }

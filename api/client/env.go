@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -141,5 +140,5 @@ func readEnvFile(variable string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: set %s to the path of a readable PEM file: %w", variable, err)
 	}
-	return bytes.TrimPrefix(content, []byte("\ufeff")), nil // Some editors add a byte order mark.
+	return content, nil
 }

@@ -66,6 +66,8 @@ func TestFromEnv(t *testing.T) {
 		{"Basic YTpi|0||", []string{id, secret}},
 		{"Basic YTpi|0||", []string{id, secret, "ADDR= " + node.URL + " ,"}},
 		{"Basic YTpi|0||", []string{id, secret, "CACERT=" + fileWith(t, append([]byte("\ufeff"), trusted...))}},
+		{"Basic YTpi|0||", []string{id, secret, // UTF-16, as PowerShell writes it
+			"CACERT=" + fileWith(t, []byte("\xff\xfe"+strings.ReplaceAll(string(trusted), "", "\x00")[1:]))}},
 		{"Basic YTpi|0||eu-west-1", []string{id, secret, "REGION=eu-west-1", "ROLE=unused"}},
 		{"Bearer token|0||", []string{id, secret, "SESSION_TOKEN=token"}},
 		{"Bearer token|0||", []string{"SESSION_TOKEN=token"}},

@@ -6,9 +6,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// readFile returns the bytes of a file or a pipe. Its errors omit the path, which may be a secret that was set by
+// readFile returns the text in a file or a pipe. Its errors omit the path, which may be a secret that was set by
 // mistake.
 func readFile(path string, limit int) (content []byte, err error) {
 	file, err := os.Open(path)
@@ -16,6 +18,7 @@ func readFile(path string, limit int) (content []byte, err error) {
 		defer file.Close()
 		content, err = io.ReadAll(io.LimitReader(file, int64(limit)+1))
 	}
+	defer clear(content)
 
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, e.Err
@@ -23,5 +26,12 @@ func readFile(path string, limit int) (content []byte, err error) {
 	if len(content) > limit {
 		return nil, fmt.Errorf("it is too large: the limit is %d bytes", limit)
 	}
-	return content, err
+	if err != nil {
+		return nil, err
+	}
+	decoded, err := text.Decode(content)
+	if err != nil {
+		return nil, fmt.Errorf("it %w", err)
+	}
+	return decoded, nil
 }

@@ -629,11 +629,6 @@ func (c *Client) MergeSnapshot(ctx context.Context, r *ceremony.MergeSnapshotReq
 	return do[ceremony.MergeSnapshotAnswer](ctx, c, c.routes["MergeSnapshot"][0], r, opts)
 }
 
-// ReleaseRestored resumes held deletions like Release, but fails if keys would be deleted immediately.
-func (c *Client) ReleaseRestored(ctx context.Context, opts ...Option) error {
-	return c.call(ctx, c.routes["ReleaseRestored"][0], nil, new(kms.Empty), opts)
-}
-
 // Release resumes the deletions that are on hold after a restore, a recovery, an outage or a clock jump.
 func (c *Client) Release(ctx context.Context, r *ceremony.ReleaseRequest, opts ...Option) (*ceremony.ReleaseAnswer, error) {
 	return do[ceremony.ReleaseAnswer](ctx, c, c.routes["Release"][0], r, opts)

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -20,15 +19,6 @@ func (wholeRun) Helper()           {}
 func (wholeRun) Cleanup(func())    {}
 func (wholeRun) Fatal(args ...any) { log.Fatal(args...) }
 
-// newCluster returns a cluster at the latest level.
-func newCluster(t testing.TB) *servicetest.Cluster {
-	cluster := servicetest.New(t)
-	for cluster.State().Level() < fsm.NewestLevel {
-		cluster.TakeLevel()
-	}
-	return cluster
-}
-
 // TestMain gives the examples a cluster, and keeps them away from the developer's own.
 func TestMain(m *testing.M) {
 	for _, entry := range os.Environ() {
@@ -36,7 +26,7 @@ func TestMain(m *testing.M) {
 			os.Unsetenv(name)
 		}
 	}
-	cluster := newCluster(wholeRun{})
+	cluster := servicetest.New(wholeRun{})
 	os.Setenv("LOCKSTEP_ADDR", front(wholeRun{}, cluster.Node(servicetest.Options{}), nil))
 	os.Setenv("LOCKSTEP_ACCESS_KEY_ID", cluster.Root.AccessKeyID)
 	os.Setenv("LOCKSTEP_SECRET_ACCESS_KEY", cluster.Root.Secret)

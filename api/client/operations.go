@@ -193,8 +193,7 @@ func (c *Client) Init(ctx context.Context, r InitRequest) (*InitAnswer, error) {
 	return do[InitAnswer](ctx, c, wire.SystemRoute(wire.Init), &r, nil)
 }
 
-// UnsealRecipients returns the members to which the first node that responds would relay key shares. It fails if that
-// node runs release 5 or earlier.
+// UnsealRecipients returns the members to which the first node that responds would relay key shares.
 func (c *Client) UnsealRecipients(ctx context.Context) (*wire.UnsealRecipientsAnswer, error) {
 	return do[wire.UnsealRecipientsAnswer](ctx, c, wire.SystemRoute(wire.UnsealRecipients), nil, nil)
 }

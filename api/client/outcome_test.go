@@ -163,7 +163,7 @@ func TestSessionIsRenewedAfterADeadNode(t *testing.T) {
 }
 
 func TestCheckAndSetErrors(t *testing.T) {
-	cluster := newCluster(t)
+	cluster := servicetest.New(t)
 	c := as(t, cluster.Root, front(t, cluster.Node(servicetest.Options{}), nil))
 	put := func(cas *int) error {
 		_, err := c.PutSecret(t.Context(), &kms.PutSecretRequest{Name: "kv/a", Value: []byte(`{}`), CAS: cas})

@@ -535,7 +535,6 @@ var _ *kms.Operation = kms.OpRekeyObject
 var _ *kms.Operation = kms.OpRekeyProve
 var _ *kms.Operation = kms.OpRekeyStatus
 var _ *kms.Operation = kms.OpRelease
-var _ *kms.Operation = kms.OpReleaseRestored
 var _ *kms.Operation = kms.OpRemoveAutoUnseal
 var _ *kms.Operation = kms.OpRemoveClientIDFromOIDCProvider
 var _ *kms.Operation = kms.OpRemoveMember
@@ -964,7 +963,6 @@ var _ func(*client.Client, context.Context, *ceremony.KeySharesRequest, ...clien
 var _ func(*client.Client, context.Context, *ceremony.KeySharesRequest, ...client.Option) (*ceremony.RekeyStatusAnswer, error) = (*client.Client).RekeyProve
 var _ func(*client.Client, context.Context, ...client.Option) (*ceremony.RekeyStatusAnswer, error) = (*client.Client).RekeyStatus
 var _ func(*client.Client, context.Context, *ceremony.ReleaseRequest, ...client.Option) (*ceremony.ReleaseAnswer, error) = (*client.Client).Release
-var _ func(*client.Client, context.Context, ...client.Option) error = (*client.Client).ReleaseRestored
 var _ func(*client.Client, context.Context, *ceremony.RemoveAutoUnsealRequest, ...client.Option) (*ceremony.AutoUnsealAnswer, error) = (*client.Client).RemoveAutoUnseal
 var _ func(*client.Client, context.Context, *kms.ClientIDRequest, ...client.Option) error = (*client.Client).RemoveClientIDFromOpenIDConnectProvider
 var _ func(*client.Client, context.Context, *kms.RemoveMemberRequest, ...client.Option) error = (*client.Client).RemoveMember

@@ -31,7 +31,7 @@ func must[T any](value T, err error) T {
 }
 
 func newRoot(t *testing.T) *client.Client {
-	cluster := newCluster(t)
+	cluster := servicetest.New(t)
 	return as(t, cluster.Root, front(t, cluster.Node(servicetest.Options{}), nil))
 }
 

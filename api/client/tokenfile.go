@@ -6,9 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -92,8 +90,7 @@ func readToken(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the file: %w", err)
 	}
-	// A token is ASCII. The other bytes are a byte order mark, or the padding of UTF-16, which PowerShell writes.
-	return slices.DeleteFunc(token, func(b byte) bool { return b == 0 || b > unicode.MaxASCII }), nil
+	return token, nil
 }
 
 func (f TokenFile) remedy(err error) string {

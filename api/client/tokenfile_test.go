@@ -188,7 +188,7 @@ func TestWrongClockCausesFewLogins(t *testing.T) {
 }
 
 func TestFromEnvLogsInWithATokenFile(t *testing.T) {
-	cluster := newCluster(t)
+	cluster := servicetest.New(t)
 	now := func() time.Time { return kms.Time(cluster.Now()) }
 	addr := front(t, cluster.Node(servicetest.Options{Now: now}), nil)
 	root := as(t, cluster.Root, addr)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/allow"
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -52,7 +53,7 @@ func changeRights(v *visit, target *allow.Target, group, argument, page string) 
 	if err != nil {
 		return err
 	}
-	noun, _, _ := strings.Cut(splitARN(arn).resource, "/")
+	noun, _, _ := strings.Cut(names.SplitARN(arn).Resource, "/")
 	c := allow.Change{Target: target, Noun: noun, Name: arn, Rights: v.Fields("to"), Remove: do == "disallow"}
 	if _, known := identityKinds[noun]; !known || len(c.Rights) == 0 {
 		return kms.Errorf(kms.CodeValidation, "Enter a user, group or role, and select at least one permission.")

@@ -3,16 +3,12 @@ package console
 import (
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func TestApprovalsPage(t *testing.T) {
 	s := newSite(t).signIn()
-	for s.cluster.State().Level() < fsm.NewestLevel {
-		s.cluster.TakeLevel()
-	}
 	want := func(path, text string) {
 		t.Helper()
 		if w := s.send(path, ""); !has(w, text) {

@@ -73,7 +73,6 @@ type site struct {
 
 func newSite(t testing.TB) *site {
 	c := servicetest.New(t)
-	c.TakeLevel()
 	s := &site{cluster: c, t: t, root: c.Root, system: &node{}, cookies: map[string]string{}}
 	log := slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	s.Node = c.Node(servicetest.Options{Logger: log})

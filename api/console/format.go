@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/api/allow"
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -53,31 +54,21 @@ func link(address string, parameters ...string) string {
 	return strings.TrimSuffix(address+"?"+query.Encode(), "?")
 }
 
-type arnParts struct{ region, account, resource string }
-
-// splitARN splits an ARN into its parts. A string that is not an ARN is returned as the resource.
-func splitARN(arn string) arnParts {
-	if p := strings.SplitN(arn, ":", 6); len(p) == 6 && p[0] == "arn" {
-		return arnParts{p[3], p[4], p[5]}
-	}
-	return arnParts{resource: arn}
-}
-
-func arnResource(arn string) string { return splitARN(arn).resource }
+func arnResource(arn string) string { return names.SplitARN(arn).Resource }
 
 // Name shortens an ARN for display. It keeps the account if that is not the visitor's account.
 func (v *visit) Name(arn string) string {
-	if p := splitARN(arn); p.account != "" && p.account != v.Who.Account {
-		return p.resource + " of " + p.account
+	if p := names.SplitARN(arn); p.AccountID != "" && p.AccountID != v.Who.Account {
+		return p.Resource + " of " + p.AccountID
 	}
 	return arnResource(arn)
 }
 
 // keyPage returns the URL of a key's page, or "" if arn is not a key ARN.
 func keyPage(arn string) string {
-	p := splitARN(arn)
-	if id, ok := strings.CutPrefix(p.resource, "key/"); ok {
-		return keyPageIn(p.region, id)
+	p := names.SplitARN(arn)
+	if id, ok := strings.CutPrefix(p.Resource, "key/"); ok {
+		return keyPageIn(p.Region, id)
 	}
 	return ""
 }

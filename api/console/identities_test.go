@@ -99,7 +99,8 @@ func TestEditorShowsARefusedPolicyAsAnError(t *testing.T) {
 		servicetest.AllowTo(servicetest.Operator, "kms:*", `{"DateLessThan":{"aws:CurrentTime":20991231}}`))
 	page := s.send("/ui/access/edit?of=key&name=any", "document="+url.QueryEscape(string(document))).Body.String()
 	_, findings, _ := strings.Cut(page, `id="lint"`)
-	if findings, _, _ = strings.Cut(findings, "</div>"); !strings.Contains(findings, "note bad") ||
+	findings, _, _ = strings.Cut(findings, "</div>")
+	if !strings.Contains(findings, "note bad") ||
 		!strings.Contains(findings, "20991231") {
 		t.Errorf("got %q, want the fault as an error:\n%s", findings, page)
 	}

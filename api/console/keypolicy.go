@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -17,7 +18,7 @@ func showKeyPolicy(v *visit) error {
 	}
 	v.loadPart("Policy", kms.OpGetKeyPolicy, &kms.KeyRequest{KeyID: k.KeyID})
 	if a := partResponse[kms.GetKeyPolicyAnswer](v, "Policy"); a != nil {
-		v.Data["Default"] = a.Policy == auth.DefaultKeyPolicy(v.door.Partition, splitARN(k.ARN).account)
+		v.Data["Default"] = a.Policy == auth.DefaultKeyPolicy(v.door.Partition, names.SplitARN(k.ARN).AccountID)
 	}
 	return nil
 }

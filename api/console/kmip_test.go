@@ -13,9 +13,6 @@ import (
 
 func TestKMIPPage(t *testing.T) {
 	s := newSite(t).signIn()
-	for s.cluster.State().Level() < fsm.NewestLevel {
-		s.cluster.TakeLevel()
-	}
 	var client servicetest.Credentials
 	for i := range kmipRows + 1 {
 		name := fmt.Sprintf("db%02d", i)

@@ -5,6 +5,7 @@ import (
 	"path"
 	"strconv"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -77,7 +78,7 @@ func askForConsent(v *visit, c *waitingCommand, q *kms.FinishSignInRequest) erro
 	}
 	v.template = "login"
 	v.Data["Command"], v.Data["Code"], v.Data["Person"] = c, string(pending.Code), pending.Person
-	v.Data["Role"], v.Data["Account"] = path.Base(pending.RoleARN), splitARN(pending.RoleARN).account
+	v.Data["Role"], v.Data["Account"] = path.Base(pending.RoleARN), names.SplitARN(pending.RoleARN).AccountID
 	v.Data["Duration"] = text.Count(pending.DurationSeconds/60, "minute")
 	if pending.DurationSeconds%3600 == 0 {
 		v.Data["Duration"] = text.Count(pending.DurationSeconds/3600, "hour")

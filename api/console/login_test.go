@@ -183,12 +183,6 @@ func TestClientSecretAndScopes(t *testing.T) {
 	const secret = "hush+hush~1"
 	update := &kms.UpdateOIDCProviderRequest{Provider: s.provider, ClientSecret: new(kms.SensitiveString(secret)),
 		Scope: new("profile roles")}
-	_, err := s.Do(s.root, kms.OpUpdateOIDCProvider, update)
-	servicetest.Want(t, "an update before the level", err, kms.CodeLevelNotTaken)
-	_, err = s.Do(s.root, kms.OpCreateOIDCProvider,
-		&kms.CreateOIDCProviderRequest{URL: "https://id.example", Scope: "a"})
-	servicetest.Want(t, "a new provider before the level", err, kms.CodeLevelNotTaken)
-	s.cluster.TakeLevel()
 	entry := s.must(kms.OpUpdateOIDCProvider, update).(*kms.OIDCProviderAnswer).Provider
 	if scope := leadsTo(s.send(listening, "")).Query().Get("scope"); scope != "openid profile roles" {
 		t.Errorf("the scope is %q", scope)
@@ -246,9 +240,6 @@ func TestAProvidersWordsGoToTheLogOnly(t *testing.T) {
 
 func TestLoginOfAPersonWhoIsThenSuspended(t *testing.T) {
 	s := newLoginSite(t)
-	for s.cluster.State().Level() < 5 {
-		s.cluster.TakeLevel()
-	}
 	s.email = "O'Neil@example.com" // The session is named after the subject instead.
 	s.code()
 	records := s.Records()

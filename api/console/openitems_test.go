@@ -12,9 +12,6 @@ import (
 
 func TestOpenItemsPage(t *testing.T) {
 	s := newSite(t).signIn()
-	for s.cluster.State().Level() < fsm.NewestLevel {
-		s.cluster.TakeLevel()
-	}
 	b := s.cluster.Barrier()
 	defer b.Wipe()
 	const id = "5d41402abc4b2a76"

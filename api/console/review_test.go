@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -32,9 +31,6 @@ func TestHomeIsOwnAccessWithoutTheListOfKeys(t *testing.T) {
 
 func TestReviewPages(t *testing.T) {
 	s := newSite(t)
-	for s.cluster.State().Level() < fsm.NewestLevel {
-		s.cluster.TakeLevel()
-	}
 	s.newUser("shop", "")
 	s.signInAs("admin", "*")
 	s.must(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "jobs", ClaimTags: map[string]string{"job": "job_id"},

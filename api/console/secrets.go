@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/lockstep-kms/lockstep/api/allow"
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/internal/envfile"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -45,11 +46,11 @@ func (v *visit) SecretActivity(name string) string {
 
 // secretPageOf returns the URL of a secret's page, or "" if arn is not the ARN of a secret.
 func secretPageOf(arn string) string {
-	p := splitARN(arn)
-	if name, ok := strings.CutPrefix(p.resource, "secret/"); ok && strings.HasSuffix(arn, "/") {
-		return link("/ui/secrets", "prefix", name, "region", p.region)
+	p := names.SplitARN(arn)
+	if name, ok := strings.CutPrefix(p.Resource, "secret/"); ok && strings.HasSuffix(arn, "/") {
+		return link("/ui/secrets", "prefix", name, "region", p.Region)
 	} else if ok {
-		return link("/ui/secrets/secret", "name", name, "region", p.region)
+		return link("/ui/secrets/secret", "name", name, "region", p.Region)
 	}
 	return ""
 }

@@ -122,7 +122,6 @@ func TestWritingASecretLosesNothing(t *testing.T) {
 
 func TestMountsLimitIsAskedAbout(t *testing.T) {
 	s := newSecretSite(t, 2)
-	s.cluster.TakeLevel()
 	s.must(kms.OpUpdateMount, &kms.UpdateMountRequest{Path: "kv", MaxVersions: new(1)})
 	if w := s.send(dbForm, "do=save&was=kv/db&cas=2&content=p=third"); !has(w, "destroys versions 1 to 2") {
 		t.Errorf("a write destroys versions without asking: %d", w.Code)

@@ -12,6 +12,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -218,7 +219,8 @@ func beginProviderSignIn(v *visit, command *waitingCommand) error {
 	// authorization code therefore never goes to another account's provider (the mix-up attack of RFC 9700, 4.4.2.2).
 	l := providerLogin{Role: role, State: rand.Text(), Nonce: rand.Text(), Command: command,
 		Verifier:    kms.SensitiveString(rand.Text() + rand.Text()),
-		RedirectURI: v.origin() + signInPath + "/" + splitARN(role).account, Next: safeRedirectTarget(v.Field("next"))}
+		RedirectURI: v.origin() + signInPath + "/" + names.SplitARN(role).AccountID,
+		Next:        safeRedirectTarget(v.Field("next"))}
 	challenge := sha256.Sum256([]byte(l.Verifier))
 	query := to.Query()
 	maps.Copy(query, url.Values{"response_type": {"code"}, "client_id": {at.ClientID}, "scope": {at.Scope}, "redirect_uri": {l.RedirectURI},
@@ -231,7 +233,8 @@ func beginProviderSignIn(v *visit, command *waitingCommand) error {
 
 func finishProviderSignIn(v *visit) error {
 	var l providerLogin
-	if !unpack(loginCookie.get(v), &l) || subtle.ConstantTimeCompare([]byte(l.State), []byte(v.Field("state"))) != 1 || splitARN(l.Role).account != v.q.PathValue("account") {
+	if !unpack(loginCookie.get(v), &l) || subtle.ConstantTimeCompare([]byte(l.State), []byte(v.Field("state"))) != 1 ||
+		names.SplitARN(l.Role).AccountID != v.q.PathValue("account") {
 		return kms.Errorf(kms.CodeInvalidRequest,
 			"This sign-in was started in another browser or more than ten minutes ago. Sign in again.")
 	}

@@ -5,18 +5,19 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func TestSigningOutRevokesTheCookie(t *testing.T) {
 	s := newSite(t).signIn()
-	s.send(signInPath, "do=out") // The cluster's level cannot revoke a session yet.
+	s.SetFaults(servicetest.Faults{Propose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeNoQuorum, "No leader.") }})
+	s.send(signInPath, "do=out")
 	if w := s.send(signInPath, ""); !has(w, "a copy of its cookie may work") || s.cookies[sessionCookie.name] != "" {
 		t.Errorf("got %s, want a warning and no cookie", w.Body)
 	}
 
-	for s.cluster.State().Level() < fsm.NewestLevel {
-		s.cluster.TakeLevel()
-	}
+	s.SetFaults(servicetest.Faults{})
 	copied := maps.Clone(s.signIn().cookies)
 	s.send(signInPath, "do=out")
 	if w := s.send(signInPath, ""); !has(w, "You are signed out.") {

@@ -11,7 +11,6 @@ import (
 
 func TestKeyStorePages(t *testing.T) {
 	s := newSite(t).signIn()
-	s.cluster.TakeLevel()
 	post := func(page, form, want string) string {
 		t.Helper()
 		w := s.send(page, form)

@@ -12,20 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// record holds the fields of an audit record that the pages show.
+// record is an audit record.
 type record struct {
-	EventID, EventName, RequestID, AWSRegion string
-	SourceIPAddress, UserAgent               string
-	ErrorCode, ErrorMessage                  string
-	EventTime                                time.Time
-	ReadOnly                                 bool
-	UserIdentity                             struct{ Type, ARN, PrincipalID, AccountID, AccessKeyID string }
-	Resources                                []struct{ ARN string }
-	AdditionalEventData                      struct {
-		Node, Door      string
-		ClaimedIdentity struct{ ARN, Reason string }
-	}
-
+	names.Record
 	RequestParameters, ResponseElements, ServiceEventDetails map[string]json.RawMessage
 }
 
@@ -34,7 +23,7 @@ func (r *record) Principal() string { return cmp.Or(r.UserIdentity.ARN, r.UserId
 
 // Unknown explains an unknown outcome, and returns "" for any other.
 func (r *record) Unknown() string {
-	if r.ErrorCode == string(kms.CodeOutcomeUnknown) {
+	if r.ErrorCode == kms.CodeOutcomeUnknown {
 		return names.UnknownOutcome
 	}
 	return ""

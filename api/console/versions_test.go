@@ -28,7 +28,6 @@ func TestKeyPageShowsCurrentAndRetiredVersions(t *testing.T) {
 
 func TestKeyPageWarnsOfASigningKeyThatTheVaultAPIRotated(t *testing.T) {
 	s := newSite(t).signIn()
-	s.cluster.TakeLevel()
 	r := &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify}
 	key := s.must(kms.OpCreateKey, r).(*kms.KeyAnswer).Key
 	const warning = "use only version 1"

@@ -127,7 +127,6 @@ func (a *Admission) Do(ctx context.Context, s Service, c *gate.Call) (*gate.Resu
 		c.NoCreate = true
 	}
 	c.Capacity = a
-	c.WaitedForMemory = a.memory.waited
 	result, err := s.Do(ctx, c)
 	a.auditBytes += c.AuditBytes
 	if c.Authenticated {

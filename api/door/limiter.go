@@ -1,7 +1,6 @@
 package door
 
 import (
-	"context"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -55,17 +54,12 @@ func (d *Door) acquireWithin(patience time.Duration, g *Limiter, q *http.Request
 		return p
 	}
 	p.Release()
-	return g.await(q.Context(), patience)
-}
-
-// await waits in line for a slot, and returns nil if it gets none in time.
-func (g *Limiter) await(ctx context.Context, patience time.Duration) Slot {
 	if patience > 0 {
 		select {
 		case g.slots <- struct{}{}:
 			return g
 		case <-time.After(patience):
-		case <-ctx.Done():
+		case <-q.Context().Done():
 		}
 	}
 	g.refusedCount.Add(1)

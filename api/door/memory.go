@@ -2,7 +2,6 @@ package door
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -17,11 +16,6 @@ const (
 // maxUsualRequest is the size of the URL and body up to which a request counts as usual. It covers the encryption of
 // 4,096 bytes.
 const maxUsualRequest = 8 << 10
-
-const (
-	uploadPath     = "/v1/sys/snapshot/stage"
-	uploadPatience = 2 * time.Second
-)
 
 // errShortOfMemory is the refusal of a request for which the node has no memory. It is never modified.
 var errShortOfMemory error = kms.Busy(
@@ -51,7 +45,6 @@ type reservation struct {
 	bytes  int64
 	lane   Slot
 	stored int // the most that Reserve has granted
-	waited bool
 }
 
 // reserveMemory reserves cost more bytes for a request of the given size, or else a slot in the ordinary lanes. It
@@ -66,19 +59,7 @@ func (a *Admission) reserveMemory(size, cost int) bool {
 		return true
 	}
 	m.reserved.Add(-int64(cost))
-	return a.takeLane(&m.ordinary, size) || a.awaitLane()
-}
-
-// awaitLane lets a part of a backup wait for the large lane, because older commands give up at the first refusal. The
-// slots for large bodies bound the number of waiting requests.
-func (a *Admission) awaitLane() bool {
-	if a.largeBodySlot == nil || a.request.RequestURI != uploadPath {
-		return false
-	}
-
-	a.memory.lane = a.door.memory.ordinary.large.await(a.request.Context(), uploadPatience)
-	a.memory.waited = true
-	return a.memory.lane != nil
+	return a.takeLane(&m.ordinary, size)
 }
 
 // Reserve raises the memory that the request holds for stored data to the given number of bytes.

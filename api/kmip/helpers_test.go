@@ -19,7 +19,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/kmip/ttlv"
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -191,9 +190,6 @@ func start(t testing.TB) (*node, *client) {
 }
 
 func (n *node) enroll(name, scope string) tls.Certificate {
-	for n.State().Level() < fsm.NewestLevel {
-		n.TakeLevel()
-	}
 	check(n.t, n.CatchUp(n.t.Context()))
 	cert := newCertificate(n.t, name)
 	n.Must(n.t, n.Root, kms.OpCreateKMIPClient, &kms.CreateKMIPClientRequest{Name: name, Scope: scope,

@@ -87,18 +87,6 @@ func TestADamagedRecordIsNoMiss(t *testing.T) {
 	}
 }
 
-func TestBelowTheLevel(t *testing.T) {
-	n := join(t, servicetest.New(t))
-	for n.State().Level() < 3 {
-		n.TakeLevel()
-	}
-	for _, q := range usualRequests(ttlv.UniqueIdentifier.Text("1")) {
-		if why := n.connect(newCertificate(t, "db")).fails(generalFailure, q); !strings.Contains(why, "level 4") {
-			t.Errorf("the node says %q", why)
-		}
-	}
-}
-
 func TestDestructionBetweenPagesHidesNoOtherObject(t *testing.T) {
 	n, c := start(t)
 	var ids []ttlv.Item

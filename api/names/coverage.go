@@ -13,12 +13,12 @@ const UnknownOutcome = "The change may or may not have been applied."
 // Gaps returns a sentence for each reason why an audit search may lack records, except for silent nodes.
 func Gaps(c *kms.AuditCoverage) (all []string) {
 	if c == nil {
-		return []string{"The server did not check the audit logs for gaps. It may run an earlier release."}
+		return []string{"The server did not check the audit logs for gaps."}
 	}
 	for _, g := range c.Gaps {
 		if g.Reason == kms.AuditGapUnchecked || g.Until == nil {
-			all = append(all, fmt.Sprintf("%s did not check its audit log for gaps. It runs an earlier release, or "+
-				"is still reading its files.", g.Node))
+			all = append(all, fmt.Sprintf("%s did not check its audit log for gaps, because it is still "+
+				"reading its files.", g.Node))
 			continue
 		}
 		// Round up, so that a search from this time on is complete.

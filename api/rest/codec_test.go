@@ -3,48 +3,50 @@ package rest
 import (
 	"bytes"
 	"encoding/json/v2"
-	"strings"
+	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// The fast encoder must produce the same output as the general encoder, or decline.
-func TestEncodeCrypto(t *testing.T) {
-	const arn, id = "arn:aws:kms:us-east-1:000000000000:key/0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55", "0011"
-	blobs := [][]byte{nil, {}, {0}, {1, 2}, []byte("three"), bytes.Repeat([]byte{0xff}, 4096)}
-	for _, text := range []string{"", arn, `a"b`, `a\b`, "a\nb", "\x7f", "é", strings.Repeat("x", 500)} {
-		for _, blob := range blobs {
-			for _, answer := range []any{
-				&kms.EncryptAnswer{CiphertextBlob: blob, KeyID: text, EncryptionAlgorithm: kms.AlgorithmSymmetricDefault},
-				&kms.EncryptAnswer{CiphertextBlob: blob, KeyID: arn, EncryptionAlgorithm: kms.EncryptionAlgorithm(text)},
-				&kms.DecryptAnswer{Plaintext: blob, KeyID: text, KeyMaterialID: id},
-				&kms.DecryptAnswer{Plaintext: blob, KeyID: arn, KeyMaterialID: text},
-				&kms.GenerateDataKeyAnswer{Plaintext: blob, CiphertextBlob: blob, KeyID: text},
-				&kms.GenerateDataKeyAnswer{CiphertextBlob: blob, KeyID: arn, KeyMaterialID: text},
-				&kms.EncryptAnswer{CiphertextBlob: blob, KeyID: text, KeyVersion: 1},
-				&kms.DecryptAnswer{Plaintext: blob, KeyID: text, KeyMaterialID: id, KeyVersion: 20},
-				&kms.GenerateDataKeyAnswer{CiphertextBlob: blob, KeyID: text, KeyVersion: 1 << 30},
-				&kms.BatchAnswer{Results: []kms.BatchResult{{Plaintext: blob, KeyID: arn, KeyVersion: 3}}},
-				&kms.BatchAnswer{},
-				&kms.BatchAnswer{Results: []kms.BatchResult{{Plaintext: blob, KeyID: arn}, {CiphertextBlob: blob, KeyID: arn + text}, {Plaintext: blob, CiphertextBlob: blob, KeyID: arn}}},
-			} {
-				want, err := json.Marshal(answer)
-				if err != nil {
-					t.Fatal(err)
-				}
-				got := encodeCrypto(nil, answer)
-				if plain := text == "" || text == arn || text[0] == 'x'; plain && got == nil {
-					t.Errorf("%T with %q took the long way", answer, text)
-				}
-				if got != nil && !bytes.Equal(got, want) {
-					t.Errorf("%T: %s, want %s", answer, got, want)
-				}
+// The result is the only copy of a secret that encode makes, so wiping it is enough.
+func TestEncodeMakesOneCopy(t *testing.T) {
+	const arn = "arn:aws:kms:us-east-1:000000000000:key/0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"
+	large := bytes.Repeat([]byte{0xa5}, kms.MaxPlaintext)
+	item := kms.BatchResult{Plaintext: large[:4096], KeyID: arn, KeyVersion: 3}
+	dataKey := kms.BatchResult{Plaintext: large[:32], CiphertextBlob: large[:120], KeyID: arn, KeyVersion: 3}
+	for name, answer := range map[string]any{
+		"usual":  &kms.DecryptAnswer{Plaintext: large[:32<<10], KeyID: arn},
+		"large":  &kms.DecryptAnswer{Plaintext: large, KeyID: arn},
+		"secret": &kms.GetSecretAnswer{Value: large},
+		"batch":  &kms.BatchAnswer{Results: slices.Repeat([]kms.BatchResult{item}, 100)},
+		"keys":   &kms.BatchAnswer{Results: slices.Repeat([]kms.BatchResult{dataKey}, 500)},
+	} {
+		want, err := json.Marshal(answer)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		room := new(responseBuf)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		got, err := encode(room[:0], &gate.Result{Answer: answer})
+		runtime.ReadMemStats(&after)
+		if err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%s: got %.80s, %v", name, got, err)
+		}
+
+		elsewhere := int(after.TotalAlloc - before.TotalAlloc)
+		if &got[0] != &room[0] {
+			elsewhere -= cap(got)
+			if *room != (responseBuf{}) {
+				t.Errorf("%s: the pool's buffer keeps a part of the response", name)
 			}
 		}
-	}
-	failed := &kms.BatchAnswer{Results: []kms.BatchResult{{KeyID: arn}, {KeyID: arn, Error: &kms.ItemError{}}}}
-	if encodeCrypto(nil, failed) != nil || encodeCrypto(nil, &kms.KeyAnswer{}) != nil || encodeCrypto(nil, nil) != nil {
-		t.Error("another answer took the short way")
+		if elsewhere > len(want)/2 {
+			t.Errorf("%s: %d bytes were allocated beside the response of %d", name, elsewhere, len(want))
+		}
 	}
 }

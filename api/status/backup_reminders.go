@@ -13,9 +13,6 @@ import (
 func (r *Report) remindOfBackups(nodes []*wire.HealthAnswer) {
 	var ahead *wire.HealthAnswer
 	hasKeys := false
-	for _, count := range r.Keys { // Before release 6, only the metrics tell.
-		hasKeys = hasKeys || count > 0
-	}
 	for _, h := range nodes {
 		hasKeys = hasKeys || h.HasKeys
 		// Names sort by date, and merging the newest backup also settles its predecessors.

@@ -22,7 +22,7 @@ type callCounts struct {
 	Failed  float64             `cbor:"3,keyasint"`
 	Took    map[float64]float64 `cbor:"4,keyasint"` // latency buckets, in the form that Sample.Buckets returns
 
-	Throttled float64 `cbor:"5,keyasint"` // part of Refused; 0 before release 7
+	Throttled float64 `cbor:"5,keyasint"` // part of Refused
 }
 
 func (c *callCounts) add(more *callCounts) {

@@ -23,7 +23,6 @@ func (r *Report) Judge(now time.Time) {
 	r.MarkLeftBehind()
 	r.SkipNodes((*Reported).gap)
 	r.skipGrowth()
-	r.SkipNodes((*Reported).peersGap)
 	for _, n := range r.Nodes {
 		if n.Health != nil && !n.LeftBehind && !IsQuarantined(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)

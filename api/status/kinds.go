@@ -65,6 +65,9 @@ var (
 	auditBlocked = reason("audit_blocked", "the audit log cannot be written",
 		"repair the failing sink; the node resumes automatically. If its disk is full, free up space. If permission "+
 			"is denied, give the audit file to the node's user, and set nocreate if you use logrotate")
+	belowFloor = reason("level_not_taken", "not accepting writes, because the cluster is below level 6",
+		"a leader of release 10 raises the level. Make an upgraded node the leader with 'lockstep operator "+
+			"transfer-leader NODE'")
 	clock = reason("clock", "the clock disagrees with the clocks of most voters",
 		"either side may be wrong. Run 'date -u' on every node, and compare it with a clock that you trust. Repair "+
 			"the time synchronization of the wrong machines, and never set a correct clock to match them")
@@ -205,6 +208,8 @@ var (
 			"replica setting")
 	versions = kind(Problem, "versions", "the nodes have different versions: {versions}",
 		"finish the upgrade one node at a time, with the leader last")
+	oldPeer = kind(Problem, "old_peer", "{message}",
+		"its data stays valid. If the node is no longer needed, stop it, and run 'lockstep operator remove NODE'")
 	LevelHeld = kind(Problem, "level", "the upgrade to level {level} is on hold, so its features are unavailable",
 		"if you no longer need to roll back to the previous release: 'lockstep operator level hold --off'")
 )

@@ -104,11 +104,3 @@ func (r *Report) nodeNamed(name string) *Reported {
 func sitesAreApart(a, b *wire.HealthAnswer) bool {
 	return a.Site != b.Site && (isCutOff(a) || isCutOff(b))
 }
-
-// peersGap names the nodes of earlier releases, which check neither their connections nor their data directory.
-func (n *Reported) peersGap() (subject, reason string) {
-	if h := n.Health; h == nil || h.UnreachablePeers != nil || h.Members < 2 {
-		return "", ""
-	}
-	return "new connections to other nodes, and the data directory", "these checks require release 7 or later"
-}

@@ -12,11 +12,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// This file maps what nodes of any release send to kinds.
+// This file maps what nodes send to kinds.
 
 // warningKinds has every warning code of this release. Any other code comes from a newer node.
 var warningKinds = map[wire.WarningCode]*Kind{
-	"":                            told,
 	wire.WarningQuarantined:       toldQuarantined,
 	wire.WarningDigestSplit:       toldDigestSplit,
 	wire.WarningMembership:        toldMembership,
@@ -46,15 +45,16 @@ var warningKinds = map[wire.WarningCode]*Kind{
 	wire.WarningPartition:            toldPartition,
 	wire.WarningConfigInvalid:        configInvalid,
 	wire.WarningRestarting:           restarting,
+	wire.WarningOldPeer:              oldPeer,
 }
 
 // WarningCodes returns the warning codes of this release.
 func WarningCodes() []wire.WarningCode {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(warningKinds)), func(c wire.WarningCode) bool { return c == "" })
+	return slices.Sorted(maps.Keys(warningKinds))
 }
 
-var reasons = []*Kind{auditBlocked, clock, digestSplit, disk, noLease, noQuorum, notInitialized, quarantined,
-	partition, sealConfig, sealedReason, stopping}
+var reasons = []*Kind{auditBlocked, clock, digestSplit, disk, belowFloor, noLease, noQuorum, notInitialized,
+	quarantined, partition, sealConfig, sealedReason, stopping}
 
 // reasonKind returns the kind for the reason in a health response.
 func reasonKind(code string) *Kind {
@@ -72,15 +72,11 @@ func ReasonAdvice(code string) string {
 	return ""
 }
 
-// warningsOf returns the warnings of a node. If it sends only their text, that counts as one warning without a code.
 func warningsOf(h *wire.HealthAnswer) []wire.NodeWarning {
-	switch {
-	case h.Warnings != nil && len(*h.Warnings) > 0:
-		return *h.Warnings
-	case h.Warning != "":
-		return []wire.NodeWarning{{Text: h.Warning}}
+	if h.Warnings == nil {
+		return nil
 	}
-	return nil
+	return *h.Warnings
 }
 
 // limitWarning returns the finding for a node's warning about a limit.

@@ -32,8 +32,7 @@ type Report struct {
 	// Unchecked describes each check that could not be run, and why.
 	Unchecked []string `json:"unchecked,omitempty"`
 
-	// Level is the cluster's level as the leader reports it, or else as any other node does. It is nil if all nodes run
-	// release 1.
+	// Level is the cluster's level as the leader reports it, or else as any other node does. It may be nil.
 	Level *kms.LevelAnswer `json:"level,omitempty"`
 
 	Backup *ceremony.BackupAnswer `json:"backup,omitempty"` // the newest scheduled backup; nil if no node makes any

@@ -45,6 +45,8 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 			if len(r.sites()) == 0 { // Otherwise JudgeSites names the nodes.
 				r.warnOnce(k.With(w.Text, sitename.Rejoin(r.anySite())))
 			}
+		case oldPeer: // Every node that refuses it says the same.
+			r.warnOnce(k.With(w.Text))
 		case limitNear, limitReminder, limitReached:
 			r.warnOnce(limitWarning(k, w))
 		case openItems, notCompared: // Every node reports them, and their counts may differ briefly.

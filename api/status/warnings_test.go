@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// warnedOf returns the health of a node whose warnings have none of the phrases of older releases.
+// warnedOf returns the health of a node that has warnings with these codes.
 func warnedOf(codes ...wire.WarningCode) *wire.HealthAnswer {
 	var all []wire.NodeWarning
 	for i, code := range codes {
@@ -95,13 +95,6 @@ func TestUnknownCodeOfANodeLeftBehindIsShown(t *testing.T) {
 	r.Judge(time.Unix(1, 0))
 	if !r.Nodes[0].LeftBehind || !slices.Contains(r.texts(), "a: problem 0 (future)") {
 		t.Errorf("left behind: %v, warnings: %q", r.Nodes[0].LeftBehind, r.texts())
-	}
-}
-
-func TestAWarningWithoutACodeIsShownAsItIs(t *testing.T) {
-	got := findingsOf(&wire.HealthAnswer{Name: "a", Warning: "this node is short of memory; and more"}, nil)
-	if len(got) != 1 || got[0].Text != "a: this node is short of memory; and more" || got[0].Advice != told.Advice {
-		t.Error(got)
 	}
 }
 

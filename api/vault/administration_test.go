@@ -35,7 +35,7 @@ func TestAdministrationNeverReadsAsAbsent(t *testing.T) {
 }
 
 func TestAVersion2PathWithoutDataIsCorrected(t *testing.T) {
-	newestCaller(t).play(`
+	newCaller(t).play(`
 		PUT sys/mounts/team/kv {"type":"kv-v2"} => 204
 		GET secret/shop/db => 404 use the path secret/data/shop/db
 		PUT team/kv/db {} => 404 use the path team/kv/data/db

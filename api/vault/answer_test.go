@@ -9,7 +9,7 @@ import (
 )
 
 func TestResponsesKeepTheirFields(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	const metadata = `{"created_time":"","custom_metadata":null,"deletion_time":"","destroyed":false,"version":1}`
 	varying := regexp.MustCompile(`("created_time"|"request_id"):"[^"]+"`)
 	for _, tc := range []struct{ method, path, body, data string }{
@@ -27,7 +27,7 @@ func TestResponsesKeepTheirFields(t *testing.T) {
 }
 
 func TestTunedSettingCannotReplaceTheEnvelope(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	c.direct(kms.OpCreateMount,
 		&kms.CreateMountRequest{Path: "apps", Type: kms.MountKV, Tuning: map[string]string{"data": "7"}})
 	c.send("GET", "sys/mounts/apps/tune", "").is(200, `"data":{"data":7,`)

@@ -234,21 +234,3 @@ func TestARoleSaysWhichJWTsItTakesAndForHowLong(t *testing.T) {
 	_, err := l.node.Do(servicetest.Credentials{}, kms.OpAssumeRoleWithWebIdentity, q)
 	servicetest.Want(t, "counted uses at another door", err, kms.CodeAccessDenied)
 }
-
-func TestSettingsForLoginsWaitForTheirLevel(t *testing.T) {
-	c := newCaller(t)
-	for c.cluster.State().Level() < 3 {
-		c.cluster.TakeLevel()
-	}
-	c.do(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "ci",
-		AssumeRolePolicyDocument: kms.PolicyDocument(fmt.Sprintf(trustMount, ""))})
-	_, err := c.node.Do(c.cluster.Root, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "ci", RoleID: new("ci")})
-	servicetest.Want(t, "a role id", err, kms.CodeLevelNotTaken)
-	_, err = c.node.Do(c.cluster.Root, kms.OpCreateSecretID, &kms.CreateSecretIDRequest{Name: "ci"})
-	servicetest.Want(t, "a secret id", err, kms.CodeNotFound)
-	_, err = c.node.Do(c.cluster.Root, kms.OpCreateOIDCProvider,
-		&kms.CreateOIDCProviderRequest{URL: "rke", JWKS: servicetest.UnusedJWKS})
-	servicetest.Want(t, "an issuer", err, kms.CodeLevelNotTaken)
-	_, err = c.node.Do(c.cluster.Root, kms.OpPutAuthMount, &kms.PutAuthMountRequest{Path: "jwt", Issuer: "rke"})
-	servicetest.Want(t, "a mount's issuer", err, kms.CodeLevelNotTaken)
-}

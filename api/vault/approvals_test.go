@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -49,9 +48,6 @@ var harmlessRequests = map[string]string{
 
 func newApprovalCaller(t *testing.T, on bool) caller {
 	c := newCaller(t).with("Content-Type", "application/merge-patch+json")
-	for c.cluster.State().Level() < fsm.NewestLevel {
-		c.cluster.TakeLevel()
-	}
 	if on {
 		c.direct(kms.OpEnableApprovals, servicetest.EnableApprovalsRequest(c.cluster.KeyShare()))
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestNegativeVersionIsTheLatest(t *testing.T) {
-	newestCaller(t).play(`
+	newCaller(t).play(`
 		PUT kv/data/a {"data":{"old":"1"}} => 200
 		PUT kv/data/a {"data":{"new":"2"}} => 200
 		GET kv/data/a?version=-1 => 200 "new":"2"
@@ -22,7 +22,7 @@ func TestNegativeVersionIsTheLatest(t *testing.T) {
 }
 
 func TestEmptyListIsAnEmptyMap(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`
 		POST transit/keys/k [] => 200
 		GET transit/keys/k [ ] => 200
@@ -37,7 +37,7 @@ func TestEmptyListIsAnEmptyMap(t *testing.T) {
 }
 
 func TestEmptyListRemovesNothing(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`
 		PUT sys/mounts/old {"type":"kv"} => 204
 		PUT old/a {"k":"v"} => 204
@@ -63,7 +63,7 @@ func TestEmptyListRemovesNothing(t *testing.T) {
 }
 
 func TestZeroDurations(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`PUT transit/keys/k => 200`)
 	for _, zero := range []string{"0", "0s", "0h", "0d", "0h0m0s", "0.0s"} {
 		c.play(fmt.Sprintf(`
@@ -83,7 +83,7 @@ func TestZeroDurations(t *testing.T) {
 }
 
 func TestHealthAndMountsHaveTheFieldsOfVaultrs(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	*c.health = wire.HealthAnswer{Initialized: true, CanServeCrypto: true}
 	const uuid = `"uuid":"f1945c5a-df44-8448-ae0a-67cd796f2c01"`
 	c.play(`
@@ -98,7 +98,7 @@ func TestHealthAndMountsHaveTheFieldsOfVaultrs(t *testing.T) {
 }
 
 func TestUnsupportedListingsAreNotEmptyFolders(t *testing.T) {
-	newestCaller(t).play(`
+	newCaller(t).play(`
 		PUT sys/mounts/old {"type":"kv"} => 204
 		PUT sys/mounts/team/kv {"type":"kv-v2"} => 204
 		PUT kv/data/app/a {"data":{}} => 200
@@ -121,7 +121,7 @@ func TestUnsupportedListingsAreNotEmptyFolders(t *testing.T) {
 }
 
 func TestConfigOfAMountsParent(t *testing.T) {
-	c := newestCaller(t).at(servicetest.TwoRegions)
+	c := newCaller(t).at(servicetest.TwoRegions)
 	c.play(`
 		GET prod/config => 200
 		PUT sys/mounts/prod/mysql {"type":"kv-v2"} => 204
@@ -139,7 +139,7 @@ func TestConfigOfAMountsParent(t *testing.T) {
 }
 
 func TestThereAreNoLeases(t *testing.T) {
-	c := newestCaller(t).allowed("boundary", "kv:GetSecret")
+	c := newCaller(t).allowed("boundary", "kv:GetSecret")
 	c.play(`
 		PUT sys/capabilities-self {"paths":"sys/leases/renew,sys/leases/revoke"} => 200 w":["update"] | e":["update"]
 		PUT sys/leases/renew {"lease_id":"db/creds/a/1","increment":60} => 400 lease not found

@@ -39,7 +39,7 @@ type Config struct {
 	Node             Node
 	Door             *door.Door
 	MaxPlaintext     int // size limit in bytes for encrypt; 0 means the service's default
-	DefaultPlaintext int // replaces the service's default from level 6
+	DefaultPlaintext int // replaces the service's default
 }
 
 // Door serves Vault's API. It is safe for concurrent use.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -32,9 +33,11 @@ func (c caller) SealStatus() wire.SealStatus {
 	return wire.SealStatus{Initialized: c.health.Initialized, Sealed: c.health.Sealed, Threshold: 3, Shares: 5}
 }
 
-// newCaller returns a caller that is the root of a new cluster at level 1.
-func newCaller(t testing.TB) caller {
-	c := caller{t: t, cluster: servicetest.New(t), header: http.Header{}, health: new(wire.HealthAnswer)}
+// newCaller returns a caller that is the root of a new cluster.
+func newCaller(t testing.TB) caller { return newCallerAt(t, level.Newest) }
+
+func newCallerAt(t testing.TB, taken uint32) caller {
+	c := caller{t: t, cluster: servicetest.NewAt(t, taken), header: http.Header{}, health: new(wire.HealthAnswer)}
 	return c.at(servicetest.Options{}).as(c.cluster.Root)
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 func TestLaggingNodeLiftsALimit(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	lagging := c.at(servicetest.Options{})
 	lagging.node.Lag(true)
 	c.send("POST", "kv/config", `{"max_versions":1}`).is(204)
@@ -18,7 +18,7 @@ func TestLaggingNodeLiftsALimit(t *testing.T) {
 }
 
 func TestMisspelledSettingIsNamed(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	const body, warning = `{"cas_requierd":true}`, "had no effect: cas_requierd"
 	c.warns("POST", "kv/config", body, warning)
 	c.warns("POST", "kv/metadata/a", body, warning)
@@ -44,7 +44,7 @@ func (c caller) warns(method, path, body string, warnings ...string) {
 }
 
 func TestWarningsKeepStatus204(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	for range 5 {
 		c.send("POST", "jobs/data/a", anyWrite).is(200)
 	}
@@ -64,7 +64,7 @@ func TestWarningsKeepStatus204(t *testing.T) {
 }
 
 func TestSkippedVersionsAreNamedInAHeader(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.send("POST", "jobs/data/a", anyWrite).is(200)
 	for _, verb := range []string{"delete", "undelete", "destroy"} {
 		for versions, want := range map[string]string{"[1]": "", "[1,9]": "[9]", "[8,9]": "[8 9]"} {

@@ -199,10 +199,7 @@ func parseDuration(s string) (_ time.Duration, ok bool) {
 	if n, err := strconv.ParseUint(s, 10, 31); err == nil || s == "" {
 		return time.Duration(n) * time.Second, true
 	}
-	if n, err := strconv.ParseUint(strings.TrimSuffix(s, "d"), 10, 16); err == nil {
-		return time.Duration(n) * day, true
-	}
-	d, err := time.ParseDuration(s)
+	d, err := kms.ParseDuration(s)
 	return d, err == nil && d >= 0
 }
 

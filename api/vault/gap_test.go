@@ -29,7 +29,7 @@ func (r reply) version(name string) int {
 }
 
 func TestMinimumInsideAGap(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	c.transit("keys/k", "").is(200)
 	c.transit("keys/k/rotate", "").is(200)
 	second := c.transit("encrypt/k", `"plaintext":"eA=="`).is(200).text("data.ciphertext")

@@ -53,8 +53,6 @@ func TestMinimumVersionsBindEveryDoor(t *testing.T) {
 	old := c.transit("encrypt/k", hello).text("data.ciphertext")
 	c.transit("keys/k/rotate", "").is(200)
 	c.transit("keys/k/rotate", "").is(200)
-	c.transit("keys/k/config", `"min_decryption_version":2`).is(400, "level")
-	c.cluster.TakeLevel()
 	disabler, enabler := c.as(c.user("off", "", "DescribeKey", "DisableKey")), c.as(c.user("on", "", "DescribeKey", "EnableKey"))
 	enabler.transit("keys/k/config", `"min_decryption_version":2`).is(403, "kms:DisableKey")
 	disabler.transit("keys/k/config", `"min_decryption_version":4`).is(400, "latest")
@@ -101,7 +99,6 @@ func TestARotationThatWasMadeInvitesNoRetry(t *testing.T) {
 
 func TestANewReplicaDoesNotBringOldVersionsBack(t *testing.T) {
 	c := newCaller(t).at(servicetest.Options{Regions: []string{"us-east-1", "eu-west-1"}})
-	c.cluster.TakeLevel()
 	c.direct(kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/k", MultiRegion: true})
 	c.transit("keys/k/rotate", "").is(200)
 	c.transit("keys/k/config", `"min_decryption_version":2`).is(200)

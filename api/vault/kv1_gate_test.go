@@ -24,7 +24,7 @@ func (s *countingService) Do(ctx context.Context, c *gate.Call) (*gate.Result, e
 }
 
 func TestVersion1RequestPassesTheGateOnce(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	s := &countingService{Service: c.node.Service}
 	c.door = New(Config{Service: s, Node: c, Door: door.New(door.Config{})}).Handler()
 	denied := c.allowed("denied", "kms:Encrypt")
@@ -74,7 +74,7 @@ func TestVersion1RequestPassesTheGateOnce(t *testing.T) {
 
 // The call begins on the route config, which accepts a stale read. A listing does not.
 func TestVersion1ListingIsNeverStale(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`
 		PUT sys/mounts/old {"type":"kv"} => 204
 		PUT old/config/a {"n":1} => 204`)
@@ -85,7 +85,7 @@ func TestVersion1ListingIsNeverStale(t *testing.T) {
 }
 
 func TestWriteIsResolvedAgainIfItsMountChanges(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	other := c.at(servicetest.Options{})
 	switchBeforeCommit := func(version int) {
 		change := sync.OnceFunc(func() {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryPathOfVersion1IsAnEntry(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	for _, mount := range []string{"old", "team/old"} {
 		c.send("PUT", "sys/mounts/"+mount, `{"type":"kv"}`).is(204)
 		c.send("PUT", mount+"/first", `{"a":1}`).is(204) // This also creates the default key.
@@ -36,7 +36,7 @@ func TestEveryPathOfVersion1IsAnEntry(t *testing.T) {
 }
 
 func TestVersion1KeepsEarlierValuesFromItsReaders(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`PUT sys/mounts/old {"type":"kv"} => 204`)
 	for n := range 11 {
 		c.send("PUT", "old/a", fmt.Sprintf(`{"n":%d}`, n)).is(204)
@@ -57,11 +57,6 @@ func TestVersion1KeepsEarlierValuesFromItsReaders(t *testing.T) {
 
 func TestOnlyAnExplicitStepChangesTheVersionOfSecrets(t *testing.T) {
 	c := newCaller(t)
-	for c.cluster.State().Level() < 3 {
-		c.cluster.TakeLevel()
-	}
-	c.play(`PUT sys/mounts/old {"type":"kv"} => 400 level 4`)
-	c.cluster.TakeLevel()
 	c.play(`
 		PUT used/data/a {"data":{"n":1}} => 200
 		PUT sys/mounts/used {"type":"kv"} => 400 served as KV version 2`)
@@ -80,7 +75,7 @@ func TestOnlyAnExplicitStepChangesTheVersionOfSecrets(t *testing.T) {
 }
 
 func TestRequiredMounts(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`PUT used/data/a {"data":{}} => 200`)
 	c.direct(kms.OpPutSetting, &kms.PutSettingRequest{Name: kms.SettingRequireMounts, Value: "true"})
 	c.play(`

@@ -13,12 +13,9 @@ import (
 
 const enableVersioning = `PUT sys/mounts/old/tune {"options":{"version":"2"}} => 204`
 
-// withUndoValues writes, at level 4, a version 1 mount whose entry a was overwritten and then deleted.
+// withUndoValues writes a version 1 mount whose entry a was overwritten and then deleted.
 func withUndoValues(t *testing.T, mount string) caller {
 	c := newCaller(t)
-	for c.cluster.State().Level() < 4 {
-		c.cluster.TakeLevel()
-	}
 	c.play(fmt.Sprintf(`
 		PUT sys/mounts/%[1]s {"type":"kv"} => 204
 		PUT %[1]s/a {"n":1} => 204
@@ -46,7 +43,6 @@ func wantUndoOnly(t *testing.T, c caller, reader, name string) {
 
 func TestUndoValuesAfterEnablingVersioning(t *testing.T) {
 	c := withUndoValues(t, "old")
-	c.cluster.TakeLevel()
 	c.play(`
 		PUT old/b {"n":1} => 204
 		PUT old/b {"n":2} => 204
@@ -61,10 +57,11 @@ func TestUndoValuesAfterEnablingVersioning(t *testing.T) {
 	wantUndoOnly(t, c, "reader", "old/a")
 }
 
-func TestUndoValuesAtLevel4(t *testing.T) {
-	withUndoValues(t, "old").play(`
-		DELETE sys/mounts/old => 400 level 5
-		` + enableVersioning + `
+func TestUndoValuesWithoutMarks(t *testing.T) {
+	c := withUndoValues(t, "old")
+	c.play(enableVersioning)
+	c.storeAsRelease4("old/a")
+	c.play(`
 		GET old/data/a?version=1 => 404
 		PUT old/undelete/a {"versions":[1]} => 204
 		GET old/data/a?version=1 => 200 {"n":1}`)
@@ -73,7 +70,6 @@ func TestUndoValuesAtLevel4(t *testing.T) {
 func TestUndoValuesOutliveTheirMount(t *testing.T) {
 	for _, mount := range []string{"old", "team/old"} {
 		c := withUndoValues(t, mount)
-		c.cluster.TakeLevel()
 		for _, kind := range []string{"kv-v2", "transit", "kv"} {
 			c.send("DELETE", "sys/mounts/"+mount, "").is(204)
 			wantUndoOnly(t, c, "before-"+kind, mount+"/a")
@@ -89,7 +85,6 @@ func TestUndoValuesOutliveTheirMount(t *testing.T) {
 
 func TestUndoValuesOfALargeMount(t *testing.T) {
 	c := withUndoValues(t, "old")
-	c.cluster.TakeLevel()
 	const entries = fsm.MaxWrites + 10
 	for n := range 2 * entries {
 		c.send("PUT", fmt.Sprint("old/", n/2), `{"n":1}`).is(204)
@@ -110,7 +105,7 @@ func TestUndoValueOfAConcurrentWrite(t *testing.T) {
 }
 
 func TestUndoValuesExcludeTheHistoryOfVersion2(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`
 		PUT sys/mounts/old {"type":"kv-v2"} => 204
 		PUT old/data/a {"data":{"n":1}} => 200
@@ -126,7 +121,6 @@ func TestUndoValuesExcludeTheHistoryOfVersion2(t *testing.T) {
 
 func TestADisabledMountGetsBackItsUndeletedEntries(t *testing.T) {
 	c := withUndoValues(t, "team/kv")
-	c.cluster.TakeLevel()
 	c.play(`
 		DELETE sys/mounts/team/kv => 204
 		PUT team/undelete/kv/a {"versions":[2]} => 204

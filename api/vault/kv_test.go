@@ -12,8 +12,6 @@ import (
 
 func TestKV(t *testing.T) {
 	c := newCaller(t)
-	c.send("PUT", "kv/data/a", `{"data":{}}`).is(400, "level 2")
-	c.cluster.TakeLevel()
 	const value, absent = `{"z":"ü","n":12345678901234567890.0,"o":[null,{}]}`, `{"errors":[]}`
 	for _, step := range []struct {
 		request, body string
@@ -77,7 +75,6 @@ func TestKV(t *testing.T) {
 // has.
 func TestKVWhenTheValueIsOutOfReach(t *testing.T) {
 	c := newCaller(t).with("User-Agent", "curl")
-	c.cluster.TakeLevel()
 	behind := c.at(servicetest.Options{})
 	behind.node.Lag(true)
 	c.direct(kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/kv/db"})
@@ -100,7 +97,6 @@ func TestKVWhenTheValueIsOutOfReach(t *testing.T) {
 
 func TestASecretNestsAsDeepAsAtTheRESTDoor(t *testing.T) {
 	c := newCaller(t)
-	c.cluster.TakeLevel()
 	nested := func(levels int) string { return strings.Repeat(`{"a":`, levels) + "1" + strings.Repeat("}", levels) }
 	c.send("PUT", "kv/data/a", `{"data":`+nested(64)+"}").is(200)
 	c.get("kv/data/a").is(200, `"data":`+nested(64))
@@ -109,7 +105,6 @@ func TestASecretNestsAsDeepAsAtTheRESTDoor(t *testing.T) {
 
 func TestANameInsideASecretIsNotAudited(t *testing.T) {
 	c := newCaller(t)
-	c.cluster.TakeLevel()
 	const twice = `{"hunter2":1,"hunter2":2}`
 	for _, body := range []string{`{"data":` + twice + "}", `{"data":{"hunter2":{"a":1,"a":2}}}`, twice} {
 		c.send("PUT", "kv/data/a", body).is(400, "twice")
@@ -122,7 +117,6 @@ func TestANameInsideASecretIsNotAudited(t *testing.T) {
 // The limit on the objects in a request's lists does not reach into a secret.
 func TestASecretMayHaveALongListOfObjects(t *testing.T) {
 	c := newCaller(t)
-	c.cluster.TakeLevel()
 	data := `{"hosts":[` + strings.Repeat(`{"a":1},`, 2000) + `{}]}`
 	c.send("PUT", "kv/data/a", `{"data":`+data+"}").is(200)
 	c.get("kv/data/a").is(200, `"data":`+data)

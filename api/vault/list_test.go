@@ -21,7 +21,6 @@ func (c caller) putSecrets(names ...string) {
 
 func TestAFolderIsListedInPages(t *testing.T) {
 	c := newCaller(t)
-	c.cluster.TakeLevel()
 	c.putSecrets("kv/a", "kv/a-b", "kv/a/x", "kv/a/y", "kv/a/z/1", `kv/b"`, "kv/c/x", "kv2/a")
 	for query, want := range map[string]string{
 		"":                    `["a","a-b","a/","b\"","c/"]`,
@@ -54,7 +53,6 @@ func (w *partWriter) Write(b []byte) (int, error) {
 
 func TestALongListingIsStreamed(t *testing.T) {
 	c := newCaller(t)
-	c.cluster.TakeLevel()
 	var names []string
 	for i := range 1500 {
 		names = append(names, fmt.Sprintf("%04d%s", i, strings.Repeat("n", 500)))

@@ -12,12 +12,12 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// logins is a cluster at the newest level whose nodes follow its log time. The caller is the operator's root.
+// logins is a cluster whose nodes follow its log time. The caller is the operator's root.
 type logins struct {
 	caller
 	tenant caller // a caller whose direct calls act as the root of another account
@@ -25,13 +25,10 @@ type logins struct {
 
 const tenantID = "111122223333"
 
-func newLogins(t *testing.T) logins { return newLoginsAt(t, fsm.NewestLevel) }
+func newLogins(t *testing.T) logins { return newLoginsAt(t, level.Newest) }
 
-func newLoginsAt(t *testing.T, level uint32) logins {
-	c := newCaller(t)
-	for c.cluster.State().Level() < level {
-		c.cluster.TakeLevel()
-	}
+func newLoginsAt(t *testing.T, taken uint32) logins {
+	c := newCallerAt(t, taken)
 	l := logins{caller: c}
 	l.caller = c.at(servicetest.Options{Now: l.now})
 	a := l.direct(kms.OpCreateAccount, &kms.CreateAccountRequest{AccountID: tenantID}).(*kms.CreateAccountAnswer)
@@ -148,7 +145,7 @@ func TestARolesNameMeansTheAccountOfTheMount(t *testing.T) {
 }
 
 func TestAppRoleGivesASessionForAnAccessKey(t *testing.T) {
-	l := newLoginsAt(t, 6)
+	l := newLoginsAt(t, level.Floor)
 	who := l.user("app", "", "GenerateRandom")
 	login := func(mount string) caller {
 		return l.holding(l.withToken("").send("PUT", "auth/"+mount+"/login",

@@ -39,5 +39,5 @@ func TestMLDSAKeys(t *testing.T) {
 	c.direct(kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/rest", KeySpec: kms.MLDSA65,
 		KeyUsage: kms.SignVerify})
 	c.transit("keys/rest", `"type":"mldsa-65"`).is(200, `"type":"ml-dsa-65"`, "already existed")
-	c.get("transit/keys/rest").is(200, "BEGIN PUBLIC KEY") // as in release 4
+	c.get("transit/keys/rest").is(200, "BEGIN PUBLIC KEY")
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -30,18 +29,8 @@ func (c caller) allowed(name, actions string) caller {
 	return c.as(c.user(name, "", `GenerateRandom","`+strings.ReplaceAll(actions, ",", `","`)))
 }
 
-func newestCaller(t *testing.T) caller {
-	c := newCaller(t)
-	for c.cluster.State().Level() < fsm.NewestLevel {
-		c.cluster.TakeLevel()
-	}
-	return c
-}
-
 func TestTransitMountsHaveTheirOwnKeys(t *testing.T) {
 	c := newCaller(t)
-	c.play(`PUT sys/mounts/pay {"type":"transit"} => 400 level 3`)
-	c = newestCaller(t)
 	c.play(`
 		PUT pay/encrypt/app {"plaintext":"YQ=="} => 404 no handler for route
 		GET pay/keys => 404 no handler for route
@@ -88,7 +77,7 @@ func TestTransitMountsHaveTheirOwnKeys(t *testing.T) {
 }
 
 func TestKVMounts(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`
 		GET sys/mounts => 200 "kv/": | "secret/": | "transit/":
 		PUT team/kv/data/a {"data":{}} => 404 no handler for route
@@ -141,7 +130,7 @@ func TestKVMounts(t *testing.T) {
 
 // Terraform reads every setting back, and plans a change if one differs.
 func TestAMountKeepsItsTuning(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.send("POST", "sys/mounts/a/b", `{"type":"kv-v2","description":"d","local":true,"seal_wrap":false,
 		"options":{"type":"kv-v2"},"config":{"options":null,"default_lease_ttl":"3600s","max_lease_ttl":"0s",
 		"force_no_cache":false,"listing_visibility":"unauth","audit_non_hmac_request_keys":["x"]}}`).is(204)
@@ -160,7 +149,7 @@ func TestAMountKeepsItsTuning(t *testing.T) {
 }
 
 func TestTheListOfMountsIsBounded(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	for i := range 100 {
 		c.direct(kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: fmt.Sprintf("a%0500d/x", i)})
 	}
@@ -172,7 +161,7 @@ func TestTheListOfMountsIsBounded(t *testing.T) {
 }
 
 func TestVersionsThatAMountKeeps(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`
 		PUT db/data/a {"data":{}} => 200
 		PUT sys/mounts/db {"type":"kv-v2"} => 204
@@ -212,7 +201,7 @@ func TestVersionsThatAMountKeeps(t *testing.T) {
 }
 
 func TestPatchAndSubkeys(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`
 		PATCH kv/data/a {"data":{"x":1}} => 404 "errors":[]
 		PATCH kv/metadata/a {} => 404
@@ -242,7 +231,7 @@ func TestPatchAndSubkeys(t *testing.T) {
 }
 
 func TestDoubledSlashes(t *testing.T) {
-	newestCaller(t).play(`
+	newCaller(t).play(`
 		PUT /kv//data/shop///db {"data":{"a":1}} => 200
 		GET kv/data/shop/db => 200 {"a":1}
 		LIST kv/metadata//shop// => 200 "keys":["db"]`)
@@ -269,7 +258,7 @@ func TestLeaderAndTools(t *testing.T) {
 }
 
 func TestANestedMountTakesNoSecretsFromAnother(t *testing.T) {
-	newestCaller(t).play(`
+	newCaller(t).play(`
 		PUT secret/data/app/db {"data":{}} => 200
 		PUT sys/mounts/secret/app {"type":"kv-v2"} => 400 already in use
 		PUT sys/mounts/secret/empty {"type":"kv-v2"} => 204`)
@@ -306,7 +295,7 @@ func TestALaggingNodeGoesByTheClustersMounts(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newestCaller(t)
+			c := newCaller(t)
 			c.play(row.seen)
 			lagging := c.at(servicetest.Options{})
 			lagging.node.Lag(true)
@@ -317,7 +306,7 @@ func TestALaggingNodeGoesByTheClustersMounts(t *testing.T) {
 }
 
 func TestALaggingNodeMakesKeysOnlyInEnabledMounts(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c.play(`PUT sys/mounts/pay {"type":"transit"} => 204`)
 	lagging := c.cluster.Node(servicetest.Options{})
 	lagging.Lag(true)

@@ -57,15 +57,12 @@ func TestMovedSymmetricKey(t *testing.T) {
 	c := newCaller(t)
 	material, hmacKey := payload(t, "::AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="), bytes.Repeat([]byte{7}, 32)
 	const old = `"ciphertext":"vault:v%d:AAECAwQFBgcICQoLL2e6d6onl/81O4oEbSgjbc2dBXu7"`
-	c.cluster.TakeLevel()
 	m, v := c.beginMove("k", kms.SymmetricDefault), kms.VaultImport{Version: 3, Cipher: kms.VaultAES256}
 	m.version("", material, nil, v)
 	c.get("transit/keys/k").is(200, `"min_decryption_version":3`, `"warnings":null`)
 	c.transit("hmac/k", signed).is(400, "without its HMAC key", "--hmac")
 	c.transit("verify/k", "%s", vaultHMAC(3, hmacKey)).is(400, "without its HMAC key")
-	m.version(kms.CodeLevelNotTaken, material, hmacKey, v)
 
-	c.cluster.TakeLevel()
 	v.MinDecryptionVersion, v.MinEncryptionVersion, v.Convergent = 3, 3, true
 	m.version(kms.CodeIncorrectKeyMaterial, material, hmacKey[:16], v)
 	m.version("", material, hmacKey, v)
@@ -98,16 +95,14 @@ func TestMovedSymmetricKey(t *testing.T) {
 
 func TestMovedHMACKeyKeepsItsVersionAtOtherDoors(t *testing.T) {
 	c := newCaller(t)
-	c.cluster.TakeLevel()
 	short, long := servicetest.RandomBytes(64), servicetest.RandomBytes(512)
 	m := c.beginMove("mac", kms.HMAC256)
 	m.version("", short, nil, kms.VaultImport{Version: 2})
+	m.storeAsRelease2()
 	c.transit("verify/mac", "%s", vaultHMAC(1, long)).is(400, "mac-v1", "migrate vault")
 	q := &kms.GenerateMacRequest{KeyID: m.alias, Message: []byte("hello"), MacAlgorithm: kms.HMACSHA256}
 	before := c.direct(kms.OpGenerateMac, q).(*kms.GenerateMacAnswer).Mac
-	m.version(kms.CodeLevelNotTaken, short, nil, kms.VaultImport{Version: 1})
 
-	c.cluster.TakeLevel()
 	m.version("", long, nil, kms.VaultImport{Version: 1})
 	m.version("", long[:64], nil, kms.VaultImport{Version: 3})
 	for i, key := range [][]byte{long, short, long[:64]} {
@@ -129,12 +124,11 @@ func TestAMovedRSAKeyNeverGainsAUsage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.cluster.TakeLevel()
 	old := c.beginMove("old", kms.RSA2048)
 	old.version("", material, nil, kms.VaultImport{Version: 2})
+	old.storeAsRelease2()
 	c.transit("encrypt/old", hello).is(400)
 
-	c.cluster.TakeLevel()
 	old.version("", material, nil, kms.VaultImport{Version: 1})
 	c.transit("encrypt/old", hello).is(400)
 	c.transit("sign/old", signed).is(200)

@@ -42,7 +42,6 @@ func TestWhatOneDoorSignsTheOtherVerifies(t *testing.T) {
 	}
 	c.transit("sign/rsa-2048", signed+`,"salt_length":2147483647`).is(400, "salt_length")
 	c.transit("sign/rsa-2048/none", signed+`,"prehashed":true,"signature_algorithm":"pkcs1v15"`).is(400, "SHA-2")
-	c.transit("encrypt/rsa-2048", hello).is(400, "SIGN_VERIFY") // The key was made before level 3.
 	c.transit("sign/ecdsa-p384", signed+`,"prehashed":true`).is(400, "has 5 bytes")
 	text := c.transit("sign/rsa-2048", signed).text("data.signature")
 	for salt, valid := range map[int]string{32: "true", 20: "false", 1<<31 - 1: "false"} {

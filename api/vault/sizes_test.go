@@ -21,19 +21,14 @@ func plaintextField(size int) string {
 	return `"plaintext":"` + base64.StdEncoding.EncodeToString(make([]byte, size)) + `"`
 }
 
-func TestLargePlaintextsNeedLevel6(t *testing.T) {
-	c := newCaller(t)
-	for setting, most := range map[int]int{0: 4096, kms.MaxPlaintext: 64 << 10} {
-		c := c.limitedTo(setting)
-		c.transit("encrypt/k", "%s", plaintextField(most)).is(200)
-		c.transit("encrypt/k", "%s", plaintextField(most+1)).is(400, "Large plaintexts")
-		c.transit("encrypt/k", `"batch_input":[{%s},{%s}]`, plaintextField(most+1), plaintextField(1)).
-			is(400, "Large plaintexts", "vault:v1:")
-	}
+func TestThePlaintextLimitAppliesToEachItem(t *testing.T) {
+	newCaller(t).limitedTo(4096).
+		transit("encrypt/k", `"batch_input":[{%s},{%s}]`, plaintextField(4097), plaintextField(4096)).
+		is(400, "longer than 4096", "vault:v1:")
 }
 
 func TestOnlyEncryptionDependsOnThePlaintextLimit(t *testing.T) {
-	c := newCaller(t).atNewestLevel().limitedTo(0)
+	c := newCaller(t).limitedTo(0)
 	largest := plaintextField(kms.MaxPlaintext)
 	made := c.transit("encrypt/new", "%s", largest).is(200)
 	text := regexp.MustCompile(`vault:v1:[^"]+`).FindString(made.Body.String())
@@ -55,7 +50,7 @@ func TestOnlyEncryptionDependsOnThePlaintextLimit(t *testing.T) {
 }
 
 func TestWritersAreWarnedOfTheVersionLimit(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	c.direct(kms.OpCreateMount, &kms.CreateMountRequest{Path: "apps", Type: kms.MountKV})
 	const value = `{"data":{"a":"b"}}`
 	for range 224 {

@@ -9,12 +9,13 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func TestTokensEndWithTheirAccessKey(t *testing.T) {
-	root := newCaller(t)
+	root := newCallerAt(t, level.Floor) // From level 10, the login gives a session.
 	who, stranger := root.user("app", "", "GenerateRandom"), root.withToken("")
 	login := func(secret string) reply {
 		return stranger.send("POST", "auth/approle/login", fmt.Sprintf(`{"role_id":%q,"secret_id":%q}`, who.AccessKeyID, secret))
@@ -37,8 +38,6 @@ func TestTokensEndWithTheirAccessKey(t *testing.T) {
 	child.transit("random", "").is(200)
 	child.transit("keys/k", "").is(403)
 	child.send("PUT", "auth/token/renew-self", "").is(200)
-	child.send("PUT", "auth/token/create", "").is(400, "level 3")
-	child.send("PUT", "auth/token/revoke-self", "").is(400, "not revoked", "access-key deactivate", "level 3")
 
 	root.direct(kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "app", AccessKeyID: who.AccessKeyID})
 	login(who.Secret).is(400, "invalid role or secret ID")
@@ -72,7 +71,7 @@ func TestAJWTLogsInToARole(t *testing.T) {
 }
 
 func TestRevokeSelfIsServedWhileMemoryIsShort(t *testing.T) {
-	c := newestCaller(t)
+	c := newCaller(t)
 	c = c.withToken(c.send("POST", "auth/token/create", "").is(200).text("auth.client_token"))
 	shared := door.New(door.Config{SpareMemory: func() int64 { return 0 }})
 	c.door = New(Config{Service: c.node.Service, Node: c, Door: shared}).Handler()

@@ -8,7 +8,7 @@ import (
 )
 
 func TestChosenVersionCountsAsUsed(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	for name, row := range map[string]struct{ route, members string }{
 		"hmac":    {"hmac", signed},
 		"encrypt": {"encrypt", hello},
@@ -41,7 +41,7 @@ func TestChosenVersionCountsAsUsed(t *testing.T) {
 }
 
 func TestMinimumVersionWarnsOfAbsentNodes(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	c.transit("keys/app", "").is(200)
 	c.transit("keys/app/rotate", "").is(200)
 

@@ -16,7 +16,7 @@ import (
 func TestFullKeyCanBeRevoked(t *testing.T) {
 	regions := []string{"us-east-1", "eu-west-1", "eu-west-2"}
 	for copies, versions := range map[int]int{1: kms.MaxKeyVersions, 3: 546} {
-		c := newCaller(t).at(servicetest.Options{Regions: regions}).atNewestLevel()
+		c := newCaller(t).at(servicetest.Options{Regions: regions})
 		id := c.direct(kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/k",
 			MultiRegion: copies > 1}).(*kms.KeyAnswer).Key.KeyID
 		for _, region := range regions[1:copies] {

@@ -15,14 +15,6 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// atNewestLevel takes every level that the cluster lacks.
-func (c caller) atNewestLevel() caller {
-	for c.cluster.State().Level() < fsm.NewestLevel {
-		c.cluster.TakeLevel()
-	}
-	return c
-}
-
 // pass lets time pass, and runs the scheduler.
 func (c caller) pass(d time.Duration) {
 	c.t.Helper()
@@ -39,7 +31,7 @@ func (c caller) materials() (n int) {
 }
 
 func TestEveryTypeRotatesUnderItsName(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	for kind, uses := range map[string]string{"ed25519": "sign hmac", "ecdsa-p256": "sign hmac", "hmac": "hmac",
 		"rsa-2048": "sign hmac encrypt", "aes128-gcm96": "hmac encrypt"} {
 		// Each check is a path, the members of a request, and a part of its answer.
@@ -86,7 +78,7 @@ func TestEveryTypeRotatesUnderItsName(t *testing.T) {
 }
 
 func TestOtherDoorsKeepAWSRules(t *testing.T) {
-	c := newCaller(t).at(servicetest.Options{Regions: []string{"us-east-1", "eu-west-1"}}).atNewestLevel()
+	c := newCaller(t).at(servicetest.Options{Regions: []string{"us-east-1", "eu-west-1"}})
 	key := &kms.KeyRequest{KeyID: "alias/k"}
 	id := c.direct(kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: key.KeyID, KeySpec: kms.ECCNISTP256,
 		KeyUsage: kms.SignVerify, MultiRegion: true}).(*kms.KeyAnswer).Key.KeyID
@@ -152,8 +144,7 @@ func TestRotationsBeyondAWSLimits(t *testing.T) {
 	for range 25 {
 		c.transit("keys/k/rotate", "").is(200)
 	}
-	c.transit("keys/k/rotate", "").is(400, "level")
-	c.atNewestLevel().transit("keys/k/rotate", "").is(200, `"latest_version":27`)
+	c.transit("keys/k/rotate", "").is(200, `"latest_version":27`)
 
 	yearly := c.as(c.user("yearly", `{"NumericGreaterThanEqualsIfExists":{"kms:RotationPeriodInDays":365}}`, "*"))
 	yearly.transit("keys/k/config", `"auto_rotate_period":"24h"`).is(403)
@@ -177,7 +168,7 @@ func TestRotationsBeyondAWSLimits(t *testing.T) {
 }
 
 func TestTypesThatAreLabels(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	for _, kind := range []string{kms.VaultChaCha, kms.VaultXChaCha, kms.VaultAES128} {
 		create, has := fmt.Sprintf(`{"type":%q,"derived":true}`, kind), fmt.Sprintf(`"type":%q`, kind)
 		c.send("POST", "transit/keys/"+kind, create).is(200, has, "AES-256-GCM", `"key_spec":"SYMMETRIC_DEFAULT"`)
@@ -197,7 +188,7 @@ func TestTypesThatAreLabels(t *testing.T) {
 }
 
 func TestDerivedSigningKey(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	c.transit("keys/k", `"type":"ed25519","derived":true`).is(200, `"public_key":""`)
 	c.transit("sign/k", signed).is(400, "missing 'context'")
 	made := c.transit("sign/k", signed+`,"context":"YQ=="`)
@@ -214,7 +205,7 @@ func TestDerivedSigningKey(t *testing.T) {
 }
 
 func TestExportOfPublicKeys(t *testing.T) {
-	c := newCaller(t).atNewestLevel()
+	c := newCaller(t)
 	c.transit("keys/k", `"type":"ecdsa-p256"`).is(200)
 	described := c.transit("keys/k/rotate", "")
 	reader := c.as(c.user("reader", "", "GetPublicKey"))
@@ -240,18 +231,4 @@ func TestExportOfPublicKeys(t *testing.T) {
 	}
 	reader.get("transit/export/public-key/none").is(404)
 	c.as(c.user("signer", "", "Sign")).get("transit/export/public-key/k").is(403)
-}
-
-func TestALaggingNodeMakesRSAKeysOfTheClustersLevel(t *testing.T) {
-	for seen := uint32(fsm.FirstLevel); seen < fsm.NewestLevel; seen++ {
-		c := newCaller(t)
-		for c.cluster.State().Level() < seen {
-			c.cluster.TakeLevel()
-		}
-		c = c.at(servicetest.Options{})
-		c.node.Lag(true)
-		c.atNewestLevel()
-		c.transit("keys/k", `"type":"rsa-2048"`).is(200)
-		c.transit("encrypt/k", hello).is(200)
-	}
 }

@@ -272,8 +272,6 @@ func clusterRoutes() []Route {
 			"Replaces the cluster's state with a staged backup and seals all nodes."),
 		opRoute(kms.OpMergeSnapshot, "POST", "/v1/sys/snapshot/merge",
 			"Adds the keys and secrets of a staged backup that the cluster lacks."),
-		opRoute(kms.OpReleaseRestored, "POST", "/v1/sys/snapshot/release",
-			"Resumes held deletions like Release, but fails if keys would be deleted immediately."),
 		opRoute(kms.OpRelease, "POST", "/v1/sys/release",
 			"Resumes the deletions that are on hold after a restore, a recovery, an outage or a clock jump."),
 		opRoute(kms.OpResetKeyPolicy, "POST", "/v1/sys/reset-key-policy",

@@ -96,7 +96,6 @@ var specialRoutes = map[*kms.Operation][]string{
 	kms.OpRestoreSnapshot:     {"POST /v1/sys/snapshot/restore"},
 	kms.OpRelease:             {"POST /v1/sys/release"},
 	kms.OpMergeSnapshot:       {"POST /v1/sys/snapshot/merge"},
-	kms.OpReleaseRestored:     {"POST /v1/sys/snapshot/release"},
 	kms.OpResetKeyPolicy:      {"POST /v1/sys/reset-key-policy"},
 	kms.OpSuspendAccount:      {"POST /v1/accounts/{account}/suspend"},
 	kms.OpResumeAccount:       {"POST /v1/accounts/{account}/resume"},

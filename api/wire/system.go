@@ -31,7 +31,7 @@ type HealthAnswer struct {
 	ServesForSeconds float64 `json:"serves_for_seconds,omitzero"`
 
 	// Epoch grows with each failover, recovery, or restore into empty nodes. Of two nodes of one cluster, the one with
-	// the lower epoch was left behind, even if it still serves. It is absent before release 4, and on an empty node.
+	// the lower epoch was left behind, even if it still serves. It is absent on an empty node.
 	Epoch uint64 `json:"epoch,omitzero"`
 	// MissesSite says whether this node or its leader is out of contact with another site, which may have taken over.
 	MissesSite bool `json:"misses_site,omitzero"`
@@ -40,7 +40,7 @@ type HealthAnswer struct {
 	Votes      bool `json:"votes,omitzero"`   // whether this node is a voter that is fit to vote and to lead
 
 	// UnreachablePeers lists the members to which this node cannot open new connections, including those that are
-	// down. It is absent before release 7.
+	// down.
 	UnreachablePeers *[]UnreachablePeer `json:"unreachable_peers,omitzero"`
 
 	// ListsNoPeers says that the cluster has several members, but this node's peers setting names only itself.
@@ -54,17 +54,15 @@ type HealthAnswer struct {
 
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
-	// Warnings lists the same problems and any reminders, each with a stable code. It is absent if there are none, and
-	// before release 5.
+	// Warnings lists the same problems and any reminders, each with a stable code. It is absent if there are none.
 	Warnings *[]NodeWarning `json:"warnings,omitempty"`
 
-	// Level is the cluster's format level and the progress of an upgrade, as far as this node knows. It is absent if
-	// the node runs release 1.
+	// Level is the cluster's format level and the progress of an upgrade, as far as this node knows.
 	Level *kms.LevelAnswer `json:"level,omitempty"`
 
 	// Backup is the state of this node's scheduled backups. It is absent if the node makes none.
 	Backup *ceremony.BackupAnswer `json:"backup,omitempty"`
-	// HasKeys says whether the cluster has keys, secrets or KMIP objects to back up. It is absent before release 6.
+	// HasKeys says whether the cluster has keys, secrets or KMIP objects to back up.
 	HasKeys bool `json:"has_keys,omitzero"`
 
 	// AutoUnseal says whether this node would unseal itself after a restart. It is empty if the node has no auto-unseal
@@ -190,7 +188,7 @@ type CancelUnsealRequest struct {
 // RootAccessKeyRequest carries enough current key shares to reach the threshold.
 type RootAccessKeyRequest struct {
 	KeyShares []kms.SensitiveString `json:"key_shares"`
-	// The ID of the account. The default is the operator account. Nodes before release 5 reject this field.
+	// The ID of the account. The default is the operator account.
 	Account string `json:"account,omitempty"`
 }
 

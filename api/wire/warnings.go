@@ -46,6 +46,7 @@ const (
 	WarningPartition            WarningCode = "partition"
 	WarningConfigInvalid        WarningCode = "config_invalid"
 	WarningRestarting           WarningCode = "restarting"
+	WarningOldPeer              WarningCode = "old_peer"
 )
 
 // IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.

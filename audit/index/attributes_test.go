@@ -1,13 +1,21 @@
 package index
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
 
-// A node of an earlier release ignores Attributes, so Show must apply them, and only to what the account may see.
 func TestAttributesMatchOnlyWhatIsShown(t *testing.T) {
 	line := []byte(`{"eventTime":"2026-01-02T03:04:05.000Z","eventSource":"kms.amazonaws.com","eventName":"Encrypt",` +
 		`"awsRegion":"eu-west-1","userIdentity":{"type":"IAMUser","userName":"\u0061nn"},` +
 		`"resources":[{"accountId":"2","type":"AWS::KMS::Key","ARN":"arn:aws:kms:eu-west-1:2:key/abc"}],` +
 		`"recipientAccountId":"1"}`)
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	check(t, os.WriteFile(path, append(line, '\n'), 0o600))
+	x := Open(Options{Path: path})
+	defer x.Close()
+
 	for _, c := range []struct {
 		account string
 		by      Attributes
@@ -20,9 +28,10 @@ func TestAttributesMatchOnlyWhatIsShown(t *testing.T) {
 		{"2", Attributes{ResourceName: "bc"}, false},
 		{"1", Attributes{Region: "us-east-1"}, false},
 	} {
-		q := Query{Visible: c.account, Attributes: &c.by}
-		if shown := q.Show(line); (shown != nil) != c.found {
-			t.Errorf("account %s, by %+v: %q", c.account, c.by, shown)
+		page, err := x.Search(t.Context(), Query{Visible: c.account, Attributes: &c.by, Limit: 10, Bytes: 1 << 20})
+		check(t, err)
+		if (len(page.Hits) > 0) != c.found {
+			t.Errorf("account %s, by %+v: got %d records, want found: %t", c.account, c.by, len(page.Hits), c.found)
 		}
 	}
 }

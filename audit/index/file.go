@@ -152,8 +152,7 @@ func (f *logFile) load() error {
 	}
 	head := make([]byte, fileHeaderSize)
 	_, err = file.ReadAt(head, 0)
-	old := string(head[:len(magic)]) == magicBeforeIntents
-	if err != nil || !old && string(head[:len(magic)]) != magic || !bytes.Equal(head[len(magic):], f.hash[:]) {
+	if err != nil || string(head[:len(magic)]) != magic || !bytes.Equal(head[len(magic):], f.hash[:]) {
 		return errDamaged
 	}
 	f.indexSize = int64(len(head))
@@ -168,11 +167,6 @@ func (f *logFile) load() error {
 		}
 		f.add(c)
 		last = c
-	}
-	if old {
-		if err := f.upgrade(); err != nil {
-			return err
-		}
 	}
 	if last == nil {
 		return nil

@@ -72,7 +72,7 @@ func (b *folderSlot) store(file *os.File, c *chunk) {
 	_, _ = file.WriteAt(b.used(c), c.number*folderSlotSize)
 }
 
-// foldersPath ends with indexSuffix so that release 5 removes the file as unused after a rollback.
+// foldersPath ends with indexSuffix so that the file is removed with its index.
 func (f *logFile) foldersPath() string {
 	return strings.TrimSuffix(f.indexPath, indexSuffix) + ".folders1" + indexSuffix
 }

@@ -90,16 +90,3 @@ func (q *Query) redactForeign(line []byte, rec *chain.Record) []byte {
 	}
 	return out
 }
-
-// Show applies the query's redaction to a line that was found on another node. It returns nil if the line must not be
-// shown or does not match the query.
-func (q *Query) Show(line []byte) []byte {
-	var rec chain.Record
-	if rec.Read(line) != nil || !q.matches(&rec) {
-		return nil
-	}
-	if shown := q.redact(line, &rec); q.Attributes.match(shown) {
-		return shown
-	}
-	return nil
-}

@@ -54,10 +54,6 @@ func TestForeignCalls(t *testing.T) {
 			len(resources) != 1 || resources[0].(map[string]any)["ARN"] != "arn:own" || (m["errorCode"] != nil) != (failed != "") {
 			t.Errorf("%s: %s", name, lines[0])
 		}
-		// A record that another node has already redacted is shown unchanged.
-		if q := (Query{Visible: "1"}); string(q.Show(lines[0])) != string(lines[0]) {
-			t.Errorf("%s: shown again: %s", name, q.Show(lines[0]))
-		}
 		for _, q := range []Query{{Principal: "AROA:s"}, {Key: "arn:own"}, {Event: "ReEncrypt"}, {EventID: "event"}, {RequestID: "request"}, {Account: "2"}, {Account: "1"}} {
 			if q.Visible = "1"; len(finds(q)) != 1 {
 				t.Errorf("%s: %+v finds nothing", name, q)

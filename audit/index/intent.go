@@ -1,8 +1,6 @@
 package index
 
 import (
-	"os"
-
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
@@ -122,33 +120,4 @@ func (s *search) laterChunkHas(f *logFile, c *chunk, key eventKey) (found bool, 
 		s.log = f // The search ends, and this is the index to rebuild.
 	}
 	return found, err
-}
-
-// magicBeforeIntents begins the index files of releases 1 to 4, which index an intent like any other record.
-const magicBeforeIntents = "LSAIDX01"
-
-// upgrade adopts the loaded index file of an earlier release, which saves rebuilding it. It fails if the index has
-// intents, as it can after a rollback.
-func (f *logFile) upgrade() error {
-	file, err := os.OpenFile(f.indexPath, os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	intent, withdrawal := hashEvent([]byte(chain.EventIntent), true), hashEvent([]byte(chain.EventWithdrawn), true)
-	w := new(columnReader)
-	for _, c := range f.chunks {
-		w.open(file, nil, c)
-		names, err := w.column(colEvent)
-		if err != nil {
-			return err
-		}
-		for row := range c.rows {
-			if name := columnValue(names, row); name == intent || name == withdrawal {
-				return errDamaged
-			}
-		}
-	}
-	_, err = file.WriteAt([]byte(magic), 0)
-	return err
 }

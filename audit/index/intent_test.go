@@ -119,7 +119,8 @@ func TestChangeThatBeginsDuringASearchIsNotInterrupted(t *testing.T) {
 	}
 }
 
-func TestIndexOfAnEarlierRelease(t *testing.T) {
+// Releases 1 to 4 indexed an intent like any other record.
+func TestIndexOfAnEarlierReleaseIsRebuilt(t *testing.T) {
 	for _, rolledBack := range []bool{false, true} {
 		l, path := openWriter(t, 0)
 		check(t, l.Append(newChange(0)))
@@ -141,13 +142,13 @@ func TestIndexOfAnEarlierRelease(t *testing.T) {
 			rows.add(&rec, rows.end)
 			rows.end += int64(len(line))
 		}
-		old, err := binary.Append([]byte(magicBeforeIntents), binary.BigEndian, f.hash)
+		old, err := binary.Append([]byte("LSAIDX01"), binary.BigEndian, f.hash)
 		check(t, err)
 		check(t, os.Mkdir(path+".index", 0o700))
 		check(t, os.WriteFile(f.indexPath, rows.appendChunk(old), 0o600))
 
-		if err := f.load(); (err != nil) != rolledBack {
-			t.Errorf("with intents %t: loading the index: %v", rolledBack, err)
+		if err := f.load(); err == nil {
+			t.Errorf("with intents %t: the old index was loaded", rolledBack)
 		}
 		if got := outcomes(t, Options{Path: path}, ""); !maps.Equal(got, want) {
 			t.Errorf("with intents %t: found %v", rolledBack, got)

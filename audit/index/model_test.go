@@ -207,7 +207,11 @@ func shownByMap(t rapid.TB, line []byte, q Query) string {
 		t.Fatal(err)
 	}
 	if caller, _ := m["recipientAccountId"].(string); !q.All && caller != "" && caller != q.Visible { // see TestForeignCalls
-		return string(q.Show(line))
+		var rec chain.Record
+		if err := rec.Read(line); err != nil {
+			t.Fatal(err)
+		}
+		return string(q.redact(line, &rec))
 	}
 	all, _ := m["resources"].([]any)
 	if _, refused := m["errorCode"]; q.All || !refused || len(all) == 0 {

@@ -22,23 +22,20 @@ type Query struct {
 	From, To int64 // inclusive range of eventTime in Unix milliseconds; a To of 0 means no end
 	// ARN of the caller or of its session's role; without the prefix "arn:", a principal id or access key id.
 	// The principal id and the name of a session's origin also match, and so does a claimed identity.
-	Principal string
-	Key       string // ARN of a resource
-	Event     string // eventName
-	Source    string // sourceIPAddress
-	Error     string // errorCode
-	RequestID string
-	EventID   string
-	Account   string // recipientAccountId, or the account of a resource
-	ReadOnly  *bool
-	// A node of release 2 or earlier ignores Attributes. Show applies them to the lines that such a node finds.
+	Principal  string
+	Key        string // ARN of a resource
+	Event      string // eventName
+	Source     string // sourceIPAddress
+	Error      string // errorCode
+	RequestID  string
+	EventID    string
+	Account    string // recipientAccountId, or the account of a resource
+	ReadOnly   *bool
 	Attributes *Attributes
-	// Likewise, a node of release 4 or earlier ignores these.
-	Subtree   *Subtree
-	Succeeded bool // only records without an errorCode
-	Cover     bool // asks for Page.Coverage
-	// A node of release 8 or earlier ignores this.
-	Failed bool // only records with an errorCode
+	Subtree    *Subtree
+	Succeeded  bool // only records without an errorCode
+	Cover      bool // asks for Page.Coverage
+	Failed     bool // only records with an errorCode
 
 	// Visible is the account on whose behalf the search runs. The search finds only records that name this account, as
 	// recipientAccountId or as the account of a resource. The field All lifts this restriction and shows every record

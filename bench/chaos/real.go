@@ -6,13 +6,12 @@ import (
 	"errors"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/chaos/processes"
 )
 
-const earlierBinariesEnvVar = "LOCKSTEP_CHAOS_EARLIER" // list of paths to the binaries of earlier releases
+const previousBinaryEnvVar = "LOCKSTEP_CHAOS_PREVIOUS" // path of the previous release's binary
 
 // prepareReal builds the binaries and returns the environment that makes a worker run them.
 func prepareReal() (env []string, remove func() error, err error) {
@@ -33,14 +32,13 @@ func prepareReal() (env []string, remove func() error, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, remove())
 	}
-	earlier := earlierBinariesEnvVar + "=" + strings.Join(p.Earlier, ":")
-	return []string{realBinaryEnvVar + "=" + p.Current, earlier, "TMPDIR=" + dir, "GOMAXPROCS=", "GODEBUG="}, remove,
-		nil
+	env = []string{realBinaryEnvVar + "=" + p.Current, previousBinaryEnvVar + "=" + p.Previous, "TMPDIR=" + dir,
+		"GOMAXPROCS=", "GODEBUG="}
+	return env, remove, nil
 }
 
 func playReal(s chaos.Schedule, trace io.Writer) chaos.Result {
-	p := processes.Programs{Current: os.Getenv(realBinaryEnvVar),
-		Earlier: strings.Split(os.Getenv(earlierBinariesEnvVar), ":")}
+	p := processes.Programs{Current: os.Getenv(realBinaryEnvVar), Previous: os.Getenv(previousBinaryEnvVar)}
 	result, err := processes.Run(p, s, trace)
 	if err != nil {
 		panic("the world failed, and not the cluster: " + err.Error())

@@ -37,7 +37,6 @@ func newTestFollower(t testing.TB) *testFollower {
 	sink, err := audit.OpenFile(filepath.Join(t.TempDir(), "audit"), audit.FileOptions{})
 	must(err)
 	cluster := servicetest.New(t)
-	cluster.TakeLevel() // Secrets need it.
 	d := door.New(door.Config{})
 	router := d.Router()
 	rest.New(rest.Config{Service: cluster.Node(servicetest.Options{Sink: sink}).Service, Door: d}).Mount(router)
@@ -167,10 +166,8 @@ CPU of encrypt-tls / encrypt-tls@5: 0.50 (rounds 0.50 to 0.50)
 		t.Errorf("got\n%s\nwant it to end with%s", got, ratios)
 	}
 
-	for patterns, release := range map[string]int{"minimal": 5, "encrypt": 999} {
-		if _, err := selectRows(patterns, release); err == nil {
-			t.Errorf("%s beside release %d was accepted", patterns, release)
-		}
+	if _, err := selectRows("minimal", 5); err == nil {
+		t.Error("a row of another program was accepted")
 	}
 }
 

@@ -53,9 +53,8 @@ func main() {
 		"use the running cluster that wrote this file, except for rows that need other settings")
 	flag.StringVar(&o.bao, "bao", os.Getenv("LOCKSTEP_BAO"), "OpenBao's program, for the row "+baoRow)
 	previous := flag.Bool("earlier", false, "compare each row with the previous release instead of its baseline")
-	flag.IntVar(&o.release, "release", 0, "like -earlier, but with the release of this number")
 	flag.Parse()
-	if *previous && o.release == 0 {
+	if *previous {
 		o.release = released.Last
 	}
 

@@ -12,8 +12,6 @@ import (
 
 	"filippo.io/mldsa"
 
-	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -120,10 +118,6 @@ func selectRows(patterns string, release int) ([]row, error) {
 
 // besideRelease pairs each of Lockstep's rows with the same row in an earlier release, and drops the others.
 func besideRelease(rows []row, release int) (pairs []row, err error) {
-	if testcluster.Commits[release] == "" {
-		return nil, fmt.Errorf("-release must be from 1 to %d", released.Last)
-	}
-
 	for _, now := range rows {
 		if now.server == floor || now.server == tlsFloor || now.server == openBao {
 			continue

@@ -154,7 +154,7 @@ func (all *servers) program(kind serverKind) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return testcluster.BuildRelease(root, testcluster.Commits[all.release])
+	return testcluster.BuildRelease(root, testcluster.LastCommit)
 }
 
 // server is a process that is measured: bench/floor, OpenBao, or a follower of a cluster.

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -30,9 +29,6 @@ func newRoot(t *testing.T) person { return newRootWith(t, st.Options{}) }
 func newRootWith(t *testing.T, o st.Options) person {
 	t.Parallel()
 	cluster := st.New(t)
-	for cluster.State().Level() < fsm.NewestLevel {
-		cluster.TakeLevel()
-	}
 	s := httptest.NewServer(handler(&node{}, cluster.Node(o).Service))
 	t.Cleanup(s.Close)
 	return person{t, map[string]string{"LOCKSTEP_ADDR": s.URL, "LOCKSTEP_ACCESS_KEY_ID": cluster.Root.AccessKeyID,

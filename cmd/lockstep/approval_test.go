@@ -18,7 +18,6 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -40,9 +39,6 @@ type approvers struct {
 func newApprovers(t *testing.T) *approvers {
 	t.Parallel()
 	c := servicetest.New(t)
-	for c.State().Level() < fsm.NewestLevel {
-		c.TakeLevel()
-	}
 	c.Advance(time.Since(time.UnixMilli(servicetest.Epoch))) // --expires counts from the real time.
 	a := &approvers{dir: t.TempDir() + "/"}
 	a.rewrite.Store(strings.NewReplacer())

@@ -55,7 +55,7 @@ func (p person) reports(want string, names ...string) {
 
 func TestReportHasEveryCallOnASecretAndNoOther(t *testing.T) {
 	t.Parallel()
-	w, _ := st.NewestWorld(t, st.Options{})
+	w, _ := st.AliceWorld(t, st.Options{})
 	alice := personAt(t, handler(&node{}, w.Service), w.Alice)
 	auditor := alice.hires("auditor --policy LockstepAuditor")
 	bob := personAt(t, handler(&node{}, w.Service), w.Bob)

@@ -99,15 +99,16 @@ func TestAuditVerify(t *testing.T) {
 	verify(0, "\uFEFF"+string(text), "--checkpoint", "-", dir) // as PowerShell saves it
 	stdout, _ = verify(0, string(text), "--checkpoint", "-", "-o", "json", active, filepath.Join(dir, "audit-*"), active)
 	var answer struct {
-		Whole bool
-		Nodes []struct {
+		Complete bool
+		Nodes    []struct {
 			Node     string
 			Files    int
 			Records  int
 			Anchored bool
 		}
 	}
-	if err := json.Unmarshal([]byte(stdout), &answer); err != nil || !answer.Whole || len(answer.Nodes) != 1 || answer.Nodes[0].Files != len(files)+1 || !answer.Nodes[0].Anchored {
+	if err := json.Unmarshal([]byte(stdout), &answer); err != nil || !answer.Complete ||
+		len(answer.Nodes) != 1 || answer.Nodes[0].Files != len(files)+1 || !answer.Nodes[0].Anchored {
 		t.Errorf("%v %s", err, stdout)
 	}
 
@@ -153,7 +154,7 @@ func TestAuditVerify(t *testing.T) {
 	has(stdout, "FAILED", "fault: "+files[0]+".gz:2: record 2 (", "was altered")
 	has(stderr, "lockstep: the audit log failed verification: "+files[0]+".gz:2: record 2 (")
 	stdout, stderr = verify(1, "", "-o", "json", dir)
-	has(stdout, `"whole": false`, `"seq": 2`)
+	has(stdout, `"complete": false`, `"fault": {`, `"seq": 2`)
 	has(stderr, "failed verification")
 	if err := os.WriteFile(files[0]+".gz", []byte("no gzip, whatever its name says"), 0o600); err != nil {
 		t.Fatal(err)
@@ -168,7 +169,7 @@ func TestAuditVerify(t *testing.T) {
 	stdout, _ = verify(0, "", "--partial", "--checkpoint", checkpoint, dir)
 	has(stdout, "intact but incomplete\n", "missing: n1: records 1 to ")
 	stdout, _ = verify(0, "", "--partial", "--checkpoint", checkpoint, "-o", "json", dir)
-	has(stdout, `"whole": true`, `"complete": false`, `"from_seq": 1,`, `"reason": "not_given"`)
+	has(stdout, `"fault": null`, `"complete": false`, `"from_seq": 1,`, `"reason": "not_given"`)
 
 	for _, c := range []struct {
 		code int

@@ -194,7 +194,6 @@ var answers = map[*kms.Operation]any{
 	kms.OpListLockedKeys:      &kms.ListLockedKeysAnswer{},
 	kms.OpRemoveAutoUnseal:    &ceremony.AutoUnsealAnswer{},
 	kms.OpRelease:             &ceremony.ReleaseAnswer{Released: true},
-	kms.OpReleaseRestored:     &kms.Empty{},
 	kms.OpSeal:                &kms.SealAnswer{Sealed: []string{"node-0", "node-1"}, Unreachable: []string{"node-2"}},
 	kms.OpScheduleKeyDeletion: pendingAnswer, kms.OpCancelKeyDeletion: keyAnswer, kms.OpUpdateKeyDescription: keyAnswer,
 	kms.OpRotateKeyOnDemand: keyAnswer, kms.OpUpdatePrimaryRegion: keyAnswer,

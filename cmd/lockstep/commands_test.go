@@ -331,9 +331,7 @@ func TestClientCommands(t *testing.T) {
 		}
 	}
 	for _, op := range kms.Operations {
-		// The release command calls ReleaseRestored only on nodes of release 2, and only 'migrate vault' imports
-		// secrets.
-		if !called[op] && op != kms.OpReleaseRestored && op != kms.OpImportSecret {
+		if !called[op] && op != kms.OpImportSecret { // Only 'migrate vault' imports secrets.
 			t.Errorf("%s has no row in the tables of commandTest", op.Name)
 		}
 	}

@@ -34,7 +34,6 @@ func TestLessThanAsked(t *testing.T) {
 		left := []ceremony.Difference{{What: what, Name: "x", How: "does not open"}}
 		return answering(kms.OpMergeSnapshot, &ceremony.MergeSnapshotAnswer{Merged: true, Left: left})
 	}
-	heldBack := &kms.LevelAnswer{Taken: 2, Next: 3, Reason: "a runs release 2"}
 	damaged := answering(kms.OpRestoreSnapshot, &ceremony.RestoreSnapshotAnswer{Unreadable: 2})
 	const merge = "snapshot merge --yes " + testBackup
 	var wg sync.WaitGroup // Several cases wait for seconds.
@@ -43,9 +42,6 @@ func TestLessThanAsked(t *testing.T) {
 		node             *node
 		command, problem string
 	}{
-		"the leader knows a level": {answering(kms.OpTakeLevel, heldBack), "level take", "level 3: a runs release 2"},
-		"a member knows a level":   {beside(&node{level: heldBack}), "level take", "level 3: a runs release 2"},
-		"nobody knows a level":     {beside(&node{level: &kms.LevelAnswer{Taken: 2}}), "level take", ""},
 		"shares did not arrive":    {beside(&node{sealed: true}), "unseal --cluster", "b is still sealed"},
 		"a node restarted unheard": {unheard, "unseal --cluster", "is still sealed"},
 		"more shares are to come":  {beside(&node{sealed: true}), "unseal --cluster one", ""},

@@ -21,7 +21,6 @@ import (
 // serveService starts a real service behind the REST door, and returns the environment for its clients.
 func serveService(t *testing.T) map[string]string {
 	cluster := servicetest.New(t)
-	cluster.TakeLevel() // Secrets need level 2.
 	s := httptest.NewServer(handler(&node{}, cluster.Node(servicetest.Options{}).Service))
 	t.Cleanup(s.Close)
 	return map[string]string{"LOCKSTEP_ADDR": s.URL, "LOCKSTEP_ACCESS_KEY_ID": cluster.Root.AccessKeyID,
@@ -104,6 +103,21 @@ func TestFileRoundTrip(t *testing.T) {
 	if got := contentOf(t, dir); got != "link=new;out=new;out.~1~=old and longer;" || err != nil ||
 		info.Mode().Perm() != 0o600 || !strings.Contains(said, `"bytes": 3`) {
 		t.Errorf("%s %v %s", got, info.Mode(), said)
+	}
+}
+
+func TestArmoredFileFromPowerShell(t *testing.T) {
+	t.Parallel()
+	env, plain := serveFiles(t), strings.Repeat("\xfe", agePart+1)
+	armored := strings.ReplaceAll(outputOf(t, env, plain, "file", "encrypt", "alias/app", "--armor"), "\n", "\r\n")
+
+	for encoding, saved := range map[string]string{
+		"UTF-8":  "\uFEFF" + armored,
+		"UTF-16": "\xff\xfe" + strings.ReplaceAll(armored, "", "\x00")[1:],
+	} {
+		if got := outputOf(t, env, saved, "file", "decrypt"); got != plain {
+			t.Errorf("%s with a mark: got %d bytes, want the %d of the plaintext", encoding, len(got), len(plain))
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ func TestKeyListDescribesOnlyWhatTheSearchLacks(t *testing.T) {
 		searches, describes int
 	}{
 		{"key list", nil, 2, 1},
-		{"key list", kms.Errorf(kms.CodeNotFound, "Release 1 has no such route."), 1, 2},
+		{"key list", kms.Errorf(kms.CodeAccessDenied, "No."), 1, 2},
 		{"key list --limit 1", nil, 0, 1},
 		{"key list --marker more", nil, 0, 1},
 	} {

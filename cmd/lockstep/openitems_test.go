@@ -107,23 +107,20 @@ func TestRejoinAndMergeListOpenItems(t *testing.T) {
 	type merge = ceremony.MergeSnapshotAnswer
 	missing := []ceremony.Difference{{What: "role", Name: "ci", How: "is gone there"}}
 	for name, tt := range map[string]struct {
-		level     uint32
-		merge     merge
-		want, not string
+		merge merge
+		want  string
 	}{
-		"recorded":  {5, merge{Open: testItems, Missing: missing}, "open-item accept", "Below level 5"},
-		"truncated": {5, merge{Open: testItems[:1], OthersOpen: 3, Missing: missing}, "and 3 more", "Below level 5"},
-		"complete":  {5, merge{}, "", "level"},
-		"older":     {4, merge{Missing: missing}, "Below level 5", "open-item"},
-		"unlisted":  {4, merge{}, "may not all be listed", "open-item"},
+		"recorded":  {merge{Open: testItems, Missing: missing}, "open-item accept"},
+		"truncated": {merge{Open: testItems[:1], OthersOpen: 3, Missing: missing}, "and 3 more"},
+		"complete":  {merge{}, ""},
 	} {
 		tt.merge.Merged = true
-		n := &node{level: &kms.LevelAnswer{Taken: tt.level}, answers: map[*kms.Operation]any{
+		n := &node{answers: map[*kms.Operation]any{
 			kms.OpStageSnapshot: &kms.Empty{}, kms.OpMergeSnapshot: &tt.merge,
 			kms.OpRejoinSite: &ceremony.RejoinSiteAnswer{Done: true, Threshold: 2, Merges: []merge{tt.merge}}}}
 		for _, line := range []string{"rejoin", "snapshot merge --repeat-revocations " + testBackup} {
 			code, out, problem := lockstep(t, serve(t, n), "one\ntwo\n", strings.Fields("operator "+line+" --yes")...)
-			if code != 0 || !strings.Contains(out, tt.want) || strings.Contains(out, tt.not) ||
+			if code != 0 || !strings.Contains(out, tt.want) || strings.Contains(out, "open-item") != (tt.want != "") ||
 				strings.Count(out, "role ci") != len(tt.merge.Missing) || n.itemBatches() != nil {
 				t.Errorf("%s, %s: %d %s%s", name, line, code, out, problem)
 			}

@@ -28,7 +28,7 @@ func TestRecipientsArePrintedBeforeSharesAreRead(t *testing.T) {
 	const listed = `{"node":"a","recipients":[{"name":"b","addrs":["b.test:8201","copy.test:8201"]}]}`
 	for want, status := range map[string]int{
 		"b at b.test:8201 or copy.test:8201": http.StatusOK,
-		"older release":                      http.StatusMethodNotAllowed,
+		"could not be listed":                http.StatusMethodNotAllowed,
 	} {
 		n := &node{sealed: true, need: 2}
 		rest := handler(n, n)

@@ -17,12 +17,11 @@ func TestReleaseDryRunAdvice(t *testing.T) {
 		answer ceremony.ReleaseAnswer
 		ending string
 	}{
-		"an old node": {ceremony.ReleaseAnswer{}, "Run 'lockstep doctor'."},
-		"no restore":  {ceremony.ReleaseAnswer{Paused: no}, "Nothing was changed."},
-		"an outage":   {ceremony.ReleaseAnswer{Paused: no, Held: 1}, "Nothing was changed."},
-		"a restore":   {ceremony.ReleaseAnswer{Paused: yes}, release},
-		"deletions":   {ceremony.ReleaseAnswer{Paused: yes, Held: 1}, "omit --hold-deletions."},
-		"a warning":   {ceremony.ReleaseAnswer{Paused: yes, Warnings: []string{"w"}}, release + " --hold-deletions"},
+		"no restore": {ceremony.ReleaseAnswer{Paused: no}, "Nothing was changed."},
+		"an outage":  {ceremony.ReleaseAnswer{Paused: no, Held: 1}, "Nothing was changed."},
+		"a restore":  {ceremony.ReleaseAnswer{Paused: yes}, release},
+		"deletions":  {ceremony.ReleaseAnswer{Paused: yes, Held: 1}, "omit --hold-deletions."},
+		"a warning":  {ceremony.ReleaseAnswer{Paused: yes, Warnings: []string{"w"}}, release + " --hold-deletions"},
 	} {
 		env := serve(t, &node{answers: map[*kms.Operation]any{kms.OpRelease: &c.answer}})
 		code, stdout, stderr := lockstep(t, env, "", "operator", "snapshot", "release", "--dry-run")

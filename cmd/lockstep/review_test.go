@@ -7,7 +7,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/kms"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -133,15 +132,6 @@ func TestAllowUnderAConditionalDeny(t *testing.T) {
 	ann.does("encrypt k")
 }
 
-func TestReviewOfAnOlderNode(t *testing.T) {
-	t.Parallel()
-	p := person{t: t, env: serve(t, &node{
-		answers: map[*kms.Operation]any{kms.OpWhoCan: &kms.WhoCanAnswer{Allowed: []kms.Verdict{allowedVerdict}},
-			kms.OpSimulatePrincipalPolicy: &kms.SimulateAnswer{Verdict: allowedVerdict}}})}
-	p.sees("who-can k decrypt", annARN, "Not checked: - conditional access")
-	p.sees("policy explain --action decrypt --principal "+annARN, "conditional access was not checked")
-}
-
 func TestDisallowNamesWhatItDidNotCheck(t *testing.T) {
 	root := newRoot(t)
 	root.does("user create shop", "key create --alias orders", "key allow orders --user shop")
@@ -158,8 +148,7 @@ func TestWhoCanWithSimulationsLimitedByARN(t *testing.T) {
 	clerk.isDenied("who-can kv/a/db read")
 	root.piping(string(st.Permit("iam:SimulatePrincipalPolicy", "arn:aws:iam::*:root arn:aws:iam::*:user/*"))).
 		does("user policy put clerk simulate")
-	clerk.sees("who-can kv/a/db read", "user/ann", "user/bob", "192.0.2.0/24", "!user/clerk", "access through roles",
-		"!release")
+	clerk.sees("who-can kv/a/db read", "user/ann", "user/bob", "192.0.2.0/24", "!user/clerk", "access through roles")
 }
 
 func TestDisallowOfAFolderWithoutItsSlash(t *testing.T) {

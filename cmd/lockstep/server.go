@@ -39,8 +39,9 @@ Flags override LOCKSTEP_* environment variables, which override the YAML file. F
 docs/reference/configuration.md. An unknown setting in the file is an error.
 
 --check validates the configuration and certificates without starting the node. On Linux, it checks that the owner of
-the data directory can read them. For a development node, it also lists the differences from a production node.
-You can safely use --check while the node is running.
+the data directory can read them. It fails if a voter runs a release that cannot work with this one. For a
+development node, it also lists the differences from a production node. You can safely use --check while the node is
+running.
 
 On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		Example: `  lockstep server --config /etc/lockstep/config.yaml
@@ -69,7 +70,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 			return err
 		}
 		if check {
-			return checkConfig(cmd.OutOrStdout(), cfg, path)
+			return checkConfig(cmd.Context(), cmd.OutOrStdout(), cfg, path)
 		}
 		ctx, cancel := context.WithCancel(cmd.Context())
 		defer cancel()
@@ -154,13 +155,16 @@ func changedFlags(flags *pflag.FlagSet, all []settings.Setting) map[string]strin
 	return given
 }
 
-func checkConfig(out io.Writer, cfg config.Node, path string) error {
+func checkConfig(ctx context.Context, out io.Writer, cfg config.Node, path string) error {
 	denied, accessChecked, err := server.CheckAccess(cfg, path)
 	if err != nil {
 		return err
 	}
 	warnings, err := server.Check(cfg)
 	if err != nil {
+		return err
+	}
+	if err := server.CheckVoters(ctx, cfg); err != nil {
 		return err
 	}
 

@@ -91,32 +91,8 @@ func TestDropInNamesOnlyASystemDirectoryToSystemd(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got the settings %q, want %q", dir, got, want)
 		}
-		if strings.Contains(said, "Warning") != (dir != "/mnt/b") || strings.Contains(said, "outdated") {
+		if strings.Contains(said, "Warning") != (dir != "/mnt/b") {
 			t.Errorf("%s: got %q, want a warning only of a directory below /usr", dir, said)
-		}
-	}
-}
-
-func TestSetupAcceptsFoldersOfRelease6(t *testing.T) {
-	for file, old := range map[string]string{
-		"prod/a/backup.conf": "[Service]\nReadWritePaths=\"-/mnt/b\"\n",
-		"prod/a/install.sh":  `dir=$(sed -n 's/%%/%/g; s/^ReadWritePaths="-\(.*\)"$/\1/p' backup.conf)`,
-	} {
-		t.Chdir(t.TempDir())
-		const args = "a=a b=b --audit-retain-size 1GB --backup-to /mnt/b"
-		setUp(t, 0, args)
-		current := filesBelow(t)
-		mustSucceed(t, os.WriteFile(file, []byte(old), 0o644))
-
-		said := strings.Join(strings.Fields(setUp(t, 0, args)), " ")
-		if !strings.Contains(said, "is outdated for a, so") || filesBelow(t)[file] != old {
-			t.Errorf("%s: got %q, want a warning for a, and the file unchanged", file, said)
-		}
-
-		mustSucceed(t, os.Remove("prod/a/backup.conf"))
-		mustSucceed(t, os.Remove("prod/a/install.sh"))
-		if said := setUp(t, 0, args); strings.Contains(said, "Warning") || !maps.Equal(filesBelow(t), current) {
-			t.Errorf("%s: after the advice, got %q, want current files and no warning", file, said)
 		}
 	}
 }

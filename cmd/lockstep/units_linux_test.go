@@ -78,11 +78,10 @@ if [ "$1" = show ]; then echo "ExecStart={ path=$PROGRAM ; argv[]=$PROGRAM serve
 func TestBuildScriptReadsItsVariables(t *testing.T) {
 	t.Parallel()
 	s := newShell(t, "", "", "")
-	s.copyScript("build.sh")
 	s.copyScript("release.sh")
 	s.write("go", `#!/bin/sh
 case $2 in GOHOSTOS) echo linux ;; GOHOSTARCH) echo amd64 ;; -o) echo "$GOOS/$GOARCH $*" >"$3" ;; esac`)
 	s.ok("chmod +x go; mkdir -p internal/version; touch internal/version/{version,stamp}.go")
-	s.ok("PATH=$PWD:$PATH GOARCH=arm64 LOCKSTEP_VERSION=ours bash deploy/build.sh 2>log; cat dist/rootfs/lockstep",
-		"linux/arm64", "-X main.version=ours")
+	s.ok("PATH=$PWD:$PATH GOARCH=arm64 LOCKSTEP_VERSION=ours bash deploy/release.sh binary 2>log; "+
+		"cat dist/rootfs/lockstep", "linux/arm64", "-X main.version=ours")
 }

@@ -22,7 +22,6 @@ type volumeRig struct {
 func newVolumeRig(t *testing.T) *volumeRig {
 	t.Parallel()
 	cluster := servicetest.New(t)
-	cluster.TakeLevel() // Retiring a key version needs it.
 	r := &volumeRig{node: cluster.Node(servicetest.Options{})}
 	server := httptest.NewServer(handler(&node{}, r.node.Service))
 	t.Cleanup(server.Close)

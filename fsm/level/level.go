@@ -4,9 +4,10 @@
 // A node stops at a record of an unknown kind, and refuses a record or token with an unknown field. Nodes of two
 // releases can therefore form one cluster only while every node writes data that the older release understands. Every
 // addition has a format level in this package's table. The cluster takes a level once all its members support it (see
-// server/cluster/DESIGN.md). Code that writes a new format must call Require first:
+// server/cluster/DESIGN.md). No change is accepted below Floor, so only code that writes a later format must call
+// Require first:
 //
-//	if err := level.Require(state, level.SessionTags); err != nil {
+//	if err := level.Require(state, level.Bindings); err != nil {
 //	    return err // says which nodes block the level, and what to do
 //	}
 //
@@ -25,12 +26,19 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Newest is the highest level that this release knows.
-const Newest = fsm.NewestLevel
+const (
+	// Floor is the lowest level at which a cluster accepts changes. A leader raises older data to it.
+	Floor = 6
+	// Newest is the highest level that this release knows.
+	Newest = fsm.NewestLevel
+)
 
 // Next returns the level that follows a taken one. Releases 7 to 9 added no level.
 func Next(taken uint32) uint32 {
-	if taken >= 6 && taken < 10 {
+	switch {
+	case taken < Floor:
+		return Floor
+	case taken < 10:
 		return 10
 	}
 	return taken + 1
@@ -39,17 +47,13 @@ func Next(taken uint32) uint32 {
 // Feature is something that a release adds. Its lists name the feature's data and calls, which are unknown to nodes of
 // an earlier level. List entries are named as in the source code: package, type and field.
 type Feature struct {
-	Name  string // starts a sentence and takes a plural verb, such as "Session tags"
+	Name  string // starts a sentence and takes a plural verb, such as "Refusals of session tags"
 	Level uint32
 
-	Records  []fsm.Kind        // kinds of records
-	Commands []fsm.CommandKind // kinds of commands
-	Fields   []string          // fields of records, the seal configuration and tokens, such as "kms.Identity.Tags"
+	Fields []string // fields of records, the seal configuration and tokens, such as "kms.Identity.Tags"
 	// field values that an older node cannot use or honor, such as "key spec RSA_2048" or "setting revocation_bound"
 	Values  []string
 	Schemas []string // new versions of existing schemas, such as "kms.Key 2"
-	Calls   []string // RPC methods between nodes, such as "replica.level"
-	Digest  []string // elements of the digest of the state
 }
 
 // State is a node's view of the replicated state: an fsm.View or an equivalent.
@@ -80,34 +84,6 @@ func Require(s State, f *Feature) error {
 		"level take' finalizes it now.", f.Name, f.Level)
 }
 
-// AllowWrites is like Require, for the kinds of records that a transaction writes. It is called for every proposed
-// transaction, as a safeguard. Without it, code that forgot to call Require could send a record of a new kind to an
-// older node, which would stop.
-func AllowWrites(s State, t *fsm.Txn) error {
-	for i := range t.Writes {
-		if f := byKind[t.Writes[i].Kind]; f != nil && !Taken(s, f) {
-			return Require(s, f)
-		}
-		if w := &t.Writes[i]; w.Delete && len(w.Scopes) > 0 && !Taken(s, BoundedStorage) {
-			return Require(s, BoundedStorage)
-		}
-	}
-	return nil
-}
-
-// Knows reports whether every node that may be a member at the state's level knows a kind of record.
-func Knows(s State, kind fsm.Kind) bool { return byKind[kind] == nil || Taken(s, byKind[kind]) }
-
-// byKind maps each record kind to the feature that added it. The kinds of the first release map to nil.
-var byKind = func() (all [256]*Feature) {
-	for _, f := range Table {
-		for _, kind := range f.Records {
-			all[kind] = f
-		}
-	}
-	return all
-}()
-
 // Node holds the fields of a node record that concern levels.
 type Node struct {
 	Name    string `cbor:"1,keyasint"`
@@ -120,18 +96,6 @@ type Node struct {
 
 // String says which release the node runs.
 func (n Node) String() string { return fmt.Sprintf("%s runs %s", n.Name, Release(n.Version, n.Level)) }
-
-// Release formats the name of a release from its version and the level that it supports. A level has the number of the
-// release that introduced it, but only the version tells that release from later ones at the same level.
-func Release(version string, level uint32) string {
-	var minor uint32
-	_, _ = fmt.Sscanf(strings.TrimPrefix(version, "v"), "1.%d.", &minor) // A build may have any name for a version.
-	name := fmt.Sprint("release ", max(minor, level, fsm.FirstLevel))
-	if version == "" {
-		return name
-	}
-	return name + " (" + version + ")"
-}
 
 // Behind returns the nodes whose last known release does not support the level, sorted by name. It skips nodes that
 // were removed or left behind, because only members delay a level.
@@ -152,8 +116,7 @@ func Behind(s State, level uint32) (behind []Node) {
 // the level that the cluster has taken.
 func GoingBack(taken uint32) string {
 	if taken < Newest {
-		return fmt.Sprintf("every node can return to release %d until level %d is finalized", Next(taken)-1,
-			Next(taken))
+		return fmt.Sprintf("every node can return to release %d until level %d is finalized", OldestPeer, Newest)
 	}
 	var lacks []string
 	for _, f := range Table {

@@ -2,12 +2,10 @@ package level
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -80,35 +78,42 @@ func TestReleaseIsNamedByItsVersion(t *testing.T) {
 	}
 }
 
-func TestAllowWrites(t *testing.T) {
-	txn := &fsm.Txn{Writes: []fsm.Write{{Kind: fsm.KindKey}}}
-	if err := AllowWrites(state{level: 1}, txn); err != nil {
-		t.Error(err)
-	}
-	later := fsm.Write{Kind: fsm.KindLevel, ID: "no level"} // This is the only kind of level 2 that always exists.
-	txn.Writes = append(txn.Writes, later)
-	if err := AllowWrites(state{level: 1}, txn); kms.CodeOf(err) != kms.CodeLevelNotTaken {
-		t.Errorf("a kind of level 2 in a state of level 1: %v", err)
-	}
-	if err := AllowWrites(state{level: 2}, txn); err != nil {
-		t.Error(err)
-	}
-	txn.Writes = []fsm.Write{{Kind: fsm.KindAlias, Delete: true, Scopes: []fsm.ScopeID{{1}}}}
-	if AllowWrites(state{level: 3}, txn) == nil || AllowWrites(state{level: 4}, txn) != nil {
-		t.Error("a tombstone with an owner needs level 4, because it stops release 3")
+func TestIsTooOld(t *testing.T) {
+	for _, c := range []struct {
+		announced, level uint32
+		version          string
+		want             bool
+	}{
+		{0, 0, "", true},
+		{0, 5, "1.5.0", true},
+		{0, 5, "1.9.0", true},
+		{0, 6, "1.6.0", true},
+		{0, 6, "v1.8.2-dev", true},
+		{0, 6, "1.9.0", false},
+		{0, 6, "", false},
+		{0, 6, "d7b159e36a06", false},
+		{0, 6, "1.0.0", false}, // Release 1 has no level 6, so this is a builder's own version.
+		{OldestPeer - 1, 6, "1.9.0", true},
+		{OldestPeer, 6, "1.6.0", false},
+		{ThisRelease, Newest, "1.6.0", false},
+		{ThisRelease + 1, Newest + 1, "", false},
+	} {
+		if got := IsTooOld(c.announced, c.level, c.version); got != c.want {
+			t.Errorf("IsTooOld(%d, %d, %q) = %t, want %t", c.announced, c.level, c.version, got, c.want)
+		}
 	}
 }
 
-// TestTable checks the table against the state machine: every record kind is from the first release or has a level, and
-// no level is missing or above the newest.
-func TestTable(t *testing.T) {
-	levels := map[uint32]bool{fsm.FirstLevel: true}
-	for _, f := range Table {
-		levels[f.Level] = true
-		if f.Level <= fsm.FirstLevel || f.Level > Newest || f.Name == "" {
-			t.Errorf("%q has level %d: a feature has a name and a level above %d, and fsm.NewestLevel is the highest", f.Name, f.Level, fsm.FirstLevel)
+func TestNext(t *testing.T) {
+	for taken, want := range map[uint32]uint32{1: 6, 5: 6, 6: 10, 9: 10, 10: 11} {
+		if got := Next(taken); got != want {
+			t.Errorf("Next(%d) = %d, want %d", taken, got, want)
 		}
 	}
+}
+
+// TestTable checks that the table has every feature, and that every level above Floor has one.
+func TestTable(t *testing.T) {
 	source, err := os.ReadFile("table.go")
 	if err != nil {
 		t.Fatal(err)
@@ -116,21 +121,27 @@ func TestTable(t *testing.T) {
 	if declared := bytes.Count(source, []byte("&Feature{")); declared != len(Table) {
 		t.Errorf("%d features are declared, %d are in the table", declared, len(Table))
 	}
-	if !slices.Equal(slices.Sorted(maps.Keys(levels)), slices.Collect(levelsUpTo(Newest))) {
-		t.Errorf("there are features of levels %v, and fsm.NewestLevel is %d", slices.Sorted(maps.Keys(levels)), Newest)
-	}
-	for kind := fsm.Kind(1); !strings.HasPrefix(kind.String(), "kind "); kind++ {
-		if first := kind <= fsm.KindAuditAnchor; first != (byKind[kind] == nil) {
-			t.Errorf("records of kind %v are of the first release: %v. Later ones are named in the Records of a feature in table.go, and only those", kind, first)
+
+	levels := map[uint32]bool{}
+	for _, f := range Table {
+		levels[f.Level] = true
+		// The nodes of a release claim its level, so they would be sent any addition to it, and could not read it.
+		if f.Level <= released.Last || f.Name == "" {
+			t.Errorf("%q has level %d, want a name and a level that is not released", f.Name, f.Level)
 		}
+	}
+	got, want := slices.Sorted(maps.Keys(levels)), allLevels()[Floor:]
+	if !slices.Equal(got, want) {
+		t.Errorf("there are features of levels %v, want %v", got, want)
 	}
 }
 
-func levelsUpTo(last uint32) iter.Seq[uint32] {
-	return func(yield func(uint32) bool) {
-		for level := uint32(fsm.FirstLevel); level <= last && yield(level); level = Next(level) {
-		}
+func allLevels() []uint32 {
+	all := []uint32{1, 2, 3, 4, 5}
+	for level := uint32(Floor); level <= Newest; level = Next(level) {
+		all = append(all, level)
 	}
+	return all
 }
 
 func TestRollbackGoesToTheLastReleaseBeforeTheNextLevel(t *testing.T) {
@@ -140,30 +151,7 @@ func TestRollbackGoesToTheLastReleaseBeforeTheNextLevel(t *testing.T) {
 	}
 }
 
-// TestReleasedLevelsAreClosed checks that a released level has the features that its release knows. Nodes of that
-// release claim the level, so they would be sent any addition to it, and could not read it.
-func TestReleasedLevelsAreClosed(t *testing.T) {
-	closed := map[uint32]string{2: "3cb171e1fc561c92", 3: "dccf983de00159bc", 4: "8e52c93ccb68f64e",
-		5: "2f0e14fe88bd2feb", 6: "3a4974cb6467bc16"}
-	for level := uint32(fsm.FirstLevel + 1); level <= min(released.Last, Newest); level = Next(level) {
-		var features []string
-		for _, f := range Table {
-			if f.Level == level { // The name is left out, because only people read it.
-				features = append(features, fmt.Sprintf("%d %d %q", f.Records, f.Commands,
-					[][]string{f.Fields, f.Values, f.Schemas, f.Calls, f.Digest}))
-			}
-		}
-		slices.Sort(features)
-		sum := sha256.Sum256([]byte(strings.Join(features, "\n")))
-		if got := fmt.Sprintf("%x", sum[:8]); got != closed[level] {
-			t.Errorf("level %d is released, and its features have changed (%s): give what is new level %d",
-				level, got, released.Last+1)
-		}
-	}
-}
-
-// TestEveryFeatureIsAskedFor checks that writers check the level for each feature. AllowWrites blocks new record kinds,
-// but code that writes anything else that is new must check for itself.
+// TestEveryFeatureIsAskedFor checks that writers check the level for each feature.
 func TestEveryFeatureIsAskedFor(t *testing.T) {
 	files, err := filepath.Glob("../../service/*/*.go")
 	if err != nil || len(files) < 50 {
@@ -187,7 +175,7 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 		if len(Table[i].Fields)+len(Table[i].Values) == 0 {
 			continue
 		}
-		asks := regexp.MustCompile(`(\.Require(Level)?\(|Taken\((v, )?|defineSetting\(\S+ )level\.` + name + `\b`)
+		asks := regexp.MustCompile(`(\.Require(Level)?\(|Taken\((v, )?)level\.` + name + `\b`)
 		if !asks.Match(writers) {
 			t.Errorf("nobody asks View.RequireLevel(level.%s) before writing it", name)
 		}
@@ -221,7 +209,7 @@ func TestPageOfUpgrades(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for level := range levelsUpTo(Newest) {
+	for _, level := range allLevels() {
 		_, row, found := strings.Cut(string(page), fmt.Sprintf("\n| %d | ", level))
 		row, _, _ = strings.Cut(row, "\n")
 		if !found {

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -39,7 +38,7 @@ func approverKey(name string) ssh.Signer {
 // enableApprovals creates the targets, turns approvals on, and replaces the users with the hostile administrator.
 func enableApprovals(r *run, _ *node, _ int) error {
 	u := &r.users
-	if u.targets != nil || !r.levelTaken(int(level.Approvals.Level)) {
+	if u.targets != nil {
 		return errSkip
 	}
 	q := &ceremony.EnableApprovalsRequest{Required: len(honestApprovers)}

@@ -20,7 +20,7 @@ func minutesPass(r *run, _ *node, minutes int) error {
 // including the boot clocks.
 func (r *run) skip(d time.Duration) error {
 	world, can := r.world.(Simulation)
-	if !can || !r.levelTaken(ThisRelease) {
+	if !can || !r.isAtNewestLevel() {
 		return errSkip
 	}
 	return r.withUsersPaused(func() error {
@@ -38,7 +38,7 @@ func (r *run) skip(d time.Duration) error {
 // daysOff switches all machines off for the given number of days. Unlike daysPass, it really sleeps in simulated time,
 // which is fast because nothing runs in the meantime.
 func daysOff(r *run, _ *node, days int) error {
-	if _, can := r.world.(Simulation); !can || !r.levelTaken(ThisRelease) {
+	if _, can := r.world.(Simulation); !can || !r.isAtNewestLevel() {
 		return errSkip
 	}
 	return r.withUsersPaused(func() error {
@@ -61,7 +61,7 @@ func (r *run) sleep(d time.Duration) {
 // jumpClocks offsets all wall clocks by the given number of hours, as a bad time server would. Only repairClocks undoes
 // that.
 func jumpClocks(r *run, _ *node, hours int) error {
-	if !r.levelTaken(ThisRelease) {
+	if !r.isAtNewestLevel() {
 		return errSkip
 	}
 	return r.shiftClocks(time.Duration(hours) * time.Hour)

@@ -8,7 +8,7 @@ import (
 // Careless generates a schedule in which the operator makes mistakes. The schedule has one scenario that is built
 // around a mistake, and often a fault or a second mistake at the same time.
 func Careless(seed uint64) Schedule {
-	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
+	s := Schedule{Seed: seed, Nodes: 3}
 	a := &scheduleBuilder{Rand: newRand(seed, 7)}
 	if a.IntN(12) == 0 {
 		s.Nodes = 5
@@ -19,7 +19,8 @@ func Careless(seed uint64) Schedule {
 		a.membershipMistake, a.keyShareMistakes, a.keyShareMistakes)
 	beside := pick(a.Rand, nil, nil, nil, a.randomFault, a.randomFault, a.randomMistake)
 	if a.IntN(25) == 0 {
-		s.Release, story, beside = earlierRelease(seed), a.hastyUpgrade, nil
+		s.Upgrade = true
+		story, beside = a.hastyUpgrade, nil
 	}
 	if beside == nil {
 		a.addOverlapping(story)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -60,7 +61,8 @@ func (r *run) playConsensus() error {
 	if err := r.prepareNodes(); err != nil {
 		return err
 	}
-	r.level, r.sites.voting = ThisRelease, []string{""}
+	r.level = level.Newest
+	r.sites.voting = []string{""}
 	for _, n := range r.nodes {
 		n.votes = !n.replica
 	}

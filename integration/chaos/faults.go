@@ -219,15 +219,14 @@ func (n *node) repair() error {
 }
 
 // tryMarkLost reports whether a step may take away the data or the vote of n. That is allowed if a majority of the
-// nodes would still have both. The node n then counts as lost until the cluster is fully healthy again. Below format
-// level 2 the result is always false, because release 1 cannot survive disks that lose data. It is also false
-// with sites, where the number of voters varies.
+// nodes would still have both. The node n then counts as lost until the cluster is fully healthy again. The result
+// is false with sites, where the number of voters varies.
 func (r *run) tryMarkLost(n *node) bool {
 	others := len(r.lostNodes)
 	if r.lostNodes[n] {
 		others--
 	}
-	if others >= r.schedule.Nodes/2 || !r.levelTaken(2) || r.hasSites() {
+	if others >= r.schedule.Nodes/2 || r.hasSites() {
 		return false
 	}
 	r.lostNodes[n] = true
@@ -253,7 +252,7 @@ func wipeDataDir(r *run, n *node, _ int) error {
 func takeImage(r *run, n *node, _ int) (err error) {
 	// Take no image while a majority is lost. The node may have been through 'operator recover', and its image would
 	// then form a separate cluster.
-	if len(r.lostNodes) > r.schedule.Nodes/2 || !r.levelTaken(2) {
+	if len(r.lostNodes) > r.schedule.Nodes/2 {
 		return errSkip
 	}
 	n.image, err = n.Image()

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -35,18 +34,11 @@ func newFolder(name, key string) *folder {
 
 // keepEditing changes one folder after another.
 func (u *users) keepEditing(ctx context.Context, rng *rand.Rand) {
-	from := int(level.Mounts.Level)
-	if _, simulated := u.world.(Simulation); !simulated {
-		from++ // In the binary of release 3, a mount races with its secrets.
-	}
 	for transport.Pause(ctx, time.Duration(20+rng.IntN(900))*time.Millisecond) {
-		if !u.levelTaken(from) {
-			continue
-		}
 		f := fromLast(u.folders, 0)
 		if f == nil || f.abandoned || rng.IntN(10) == 0 {
 			f = newFolder("team-"+u.uniqueString(), pick(rng, u.key, u.probeKey))
-			if u.levelTaken(int(level.FollowingImports.Level)) && len(u.folders)%3 == 1 {
+			if len(u.folders)%3 == 1 {
 				f.moved = time.Now()
 			}
 			u.folders = append(u.folders, f)

@@ -76,5 +76,5 @@ func forked(seed uint64) Schedule {
 	a.add("failover", a.far())
 	a.addSoon("revert-voter", a.near(), pick(a.Rand, 0, 8, 30))
 	a.add(pick(a.Rand, "rejoin", "rejoin-twice", "rejoin-interrupted", "rejoin-node-down"), a.far())
-	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
+	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Sites: layout})
 }

@@ -43,7 +43,7 @@ type kmipClient struct {
 	idle  sync.Map    // at most one net.Conn for each *node
 }
 
-// servesKMIP reports whether the nodes open the KMIP door. The binaries of earlier releases would refuse its settings.
+// servesKMIP reports whether the nodes open the KMIP door. Only simulated nodes do.
 func (r *run) servesKMIP() bool {
 	_, simulated := r.world.(Simulation)
 	return simulated && !r.schedule.Consensus

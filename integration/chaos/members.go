@@ -124,7 +124,7 @@ func takeLevelCarelessly(how mistake) action {
 	}
 }
 
-// allUpgraded reports whether every node runs this release and the cluster has reached at least format level 2.
+// allUpgraded reports whether every node runs this release.
 func (r *run) allUpgraded() bool {
-	return r.levelTaken(2) && !slices.ContainsFunc(r.members(), func(n *node) bool { return n.runsOldRelease })
+	return !slices.ContainsFunc(r.members(), func(n *node) bool { return n.runsOldRelease })
 }

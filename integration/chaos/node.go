@@ -45,7 +45,7 @@ type node struct {
 	leaving         bool // The node will be removed once its successor is a voter.
 	keptDown        bool // The schedule keeps the node down.
 	pauses          bool // The node starts with PausedTimeout.
-	runsOldRelease  bool // runs the schedule's earlier release
+	runsOldRelease  bool // runs the previous release
 	wasSetBack      bool // The node may have lost data at some time.
 	upgraded        bool // has run this release at least once
 	ending          Ending
@@ -105,7 +105,7 @@ func (r *run) prepareNodes() (err error) {
 			return err
 		}
 	}
-	if r.schedule.Release < ThisRelease {
+	if r.schedule.Upgrade {
 		r.history.UpgradedAt = math.MaxInt64
 	}
 	for i := range r.schedule.Machines() {
@@ -156,7 +156,7 @@ func (r *run) addNode(i int, ca *transport.CA) error {
 		n.site, n.replica = all[i].site, all[i].replica
 	}
 	n.member.Store(i < r.schedule.Nodes)
-	n.runsOldRelease = n.member.Load() && r.schedule.Release < ThisRelease
+	n.runsOldRelease = n.member.Load() && r.schedule.Upgrade
 	n.anonymousClient = r.connect(n, "", "")
 	r.nodes = append(r.nodes, n)
 	host, _, _ := net.SplitHostPort(n.peer)
@@ -172,9 +172,11 @@ func (r *run) certificate(n *node) (cert, key string) {
 }
 
 func (r *run) init(ctx context.Context) error {
-	if h, err := r.nodes[0].anonymousClient.Health(ctx); err != nil || h.LeaderName == "" {
+	h, err := r.nodes[0].anonymousClient.Health(ctx)
+	if err != nil || h.LeaderName == "" {
 		return errors.Join(errors.New("no leader"), err)
-	} else if r.schedule.Release > 1 && (h.Level == nil || int(h.Level.Taken) < r.schedule.Release) {
+	}
+	if h.Level == nil || h.Level.Taken < r.schedule.firstLevel() {
 		// Wait until the cluster has taken its release's level. After init, the cluster would first wait for the
 		// level-soak period, and steps that need the level would be skipped in the meantime.
 		return errors.New("no level")
@@ -207,14 +209,12 @@ func (r *run) flags(n *node) map[string]string {
 		CAFile:    filepath.Join(r.certDir, transport.CACertFile), CertFile: cert, KeyFile: key}.Flags())
 	f["audit-max-age"] = "0"
 	r.addSinkFlags(n, f)
-	if r.release(n) > 1 {
-		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
-	}
+	f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
 	if r.servesKMIP() {
 		maps.Copy(f, map[string]string{"kmip-listen": n.kmipAddr(), "kmip-tls-cert-file": cert,
 			"kmip-tls-key-file": key, "kmip-tls-ca-file": filepath.Join(r.certDir, transport.CACertFile)})
 	}
-	if address, real := strings.CutPrefix(n.vaultURL(), "https://"); real && r.release(n) > 1 {
+	if address, real := strings.CutPrefix(n.vaultURL(), "https://"); real {
 		f["vault-listen"] = address // A simulated machine brings its own listener.
 	}
 	if n.electionTimeout != "" {
@@ -237,14 +237,7 @@ func (r *run) start(n *node) error {
 		r.withLock(func(h *check.History) { h.UpgradedAt = min(h.UpgradedAt, n.startedAt) })
 	}
 	r.tracef("%s starts", n.name)
-	return n.Start(r.flags(n), r.release(n))
-}
-
-func (r *run) release(n *node) int {
-	if n.runsOldRelease {
-		return r.schedule.Release
-	}
-	return ThisRelease
+	return n.Start(r.flags(n), n.runsOldRelease)
 }
 
 // beginShutdown starts to end a node in the given way, without waiting for it.

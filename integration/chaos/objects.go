@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/kmip/ttlv"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/internal/listing"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -20,7 +19,7 @@ import (
 func (u *users) keepRegistering(ctx context.Context, rng *rand.Rand) {
 	var made []check.ObjectCall
 	for u.servesKMIP() && transport.Pause(ctx, time.Duration(20+rng.IntN(1500))*time.Millisecond) {
-		if !u.levelTaken(int(level.KMIP.Level)) || u.createKMIPClient(ctx, u.pickHealthyNode(rng)) != nil {
+		if u.createKMIPClient(ctx, u.pickHealthyNode(rng)) != nil {
 			continue
 		}
 		if len(made) > 0 && rng.IntN(4) == 0 {
@@ -41,7 +40,7 @@ func (u *users) keepRegistering(ctx context.Context, rng *rand.Rand) {
 func (u *users) registerOwned() {
 	ctx, rng := context.Background(), newRand(u.schedule.Seed, 2_000_000+u.ownedNames)
 	n := u.pickHealthyNode(rng)
-	if !u.servesKMIP() || !u.levelTaken(int(level.KMIP.Level)) {
+	if !u.servesKMIP() {
 		return
 	}
 	u.kmip.idle.Delete(n) // The node may have been restarted.
@@ -160,9 +159,7 @@ func (u *users) readObjects(ctx context.Context) error {
 	u.withLock(func(h *check.History) { h.FinalObjects = names })
 	u.kmip.idle.Clear() // Their nodes may have been restarted.
 	u.kmip.known.Store(false)
-	if err := u.createKMIPClient(ctx, members[0]); codeOf(err) == kms.CodeLevelNotTaken {
-		return nil // A restore has gone back to a level without objects.
-	} else if err != nil {
+	if err := u.createKMIPClient(ctx, members[0]); err != nil {
 		return err
 	}
 	for i, c := range calls {

@@ -105,7 +105,7 @@ func replace(r *run, n *node, _ int) error {
 }
 
 func addReplica(r *run, _ *node, _ int) error {
-	if r.spare().isLeavingOrReplica() || !r.levelTaken(2) {
+	if r.spare().isLeavingOrReplica() {
 		return errSkip
 	}
 	r.spare().replica = true
@@ -125,7 +125,7 @@ func upgrade(r *run, n *node, _ int) error {
 }
 
 func downgrade(r *run, n *node, _ int) error {
-	if n.runsOldRelease || r.schedule.Release == ThisRelease || r.levelTaken(r.schedule.Release+1) {
+	if n.runsOldRelease || !r.schedule.Upgrade || r.isAtNewestLevel() {
 		return errSkip
 	}
 	return r.setRelease(n, true)
@@ -178,7 +178,7 @@ func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
 
 func rekey(r *run, n *node, _ int) error {
 	kind, keepsSessions := r.rng.IntN(4), r.hasSites() && r.schedule.suspends()
-	return r.rekeyAt(n, kind == 0, kind > 1 && r.levelTaken(ThisRelease) && !keepsSessions)
+	return r.rekeyAt(n, kind == 0, kind > 1 && r.isAtNewestLevel() && !keepsSessions)
 }
 
 func discardKeyring(r *run, n *node, _ int) error { return r.rekeyAt(n, false, true) }

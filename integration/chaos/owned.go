@@ -68,9 +68,7 @@ func (r *run) encryptUnder(k *ownedKey) {
 // writeOwnedSecret adds a version to a secret that nothing destroys. Schedules change owned keys on both sides of a
 // restore, so both histories write this secret, and merges must keep all of its values.
 func (r *run) writeOwnedSecret() {
-	if r.levelTaken(2) {
-		r.users.edit(context.Background(), r.rng, r.users.ownedFolder, check.FolderCall{Action: check.PutSecret})
-	}
+	r.users.edit(context.Background(), r.rng, r.users.ownedFolder, check.FolderCall{Action: check.PutSecret})
 }
 
 // onOwnedKey returns an action that calls f on the ownedKey that the step's amount selects. The step counts as skipped

@@ -23,14 +23,14 @@ func Random(seed uint64) Schedule {
 	if seed%50 == 48 {
 		return Discarding(seed)
 	}
-	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
+	s := Schedule{Seed: seed, Nodes: 3}
 	a := &scheduleBuilder{Rand: rand.New(rand.NewPCG(seed, 0))}
 	if a.IntN(5) == 0 {
 		s.Nodes = 5
 	}
 	a.nodes = s.Nodes
 	if a.IntN(10) == 0 {
-		s.Release = earlierRelease(seed)
+		s.Upgrade = true
 		a.addOverlapping(a.upgrade, a.randomFault)
 	} else {
 		a.addOverlapping(a.stories()...)
@@ -43,7 +43,7 @@ func Random(seed uint64) Schedule {
 
 // Discarding returns a schedule in which a rekey discards the old keyring while other stories unfold.
 func Discarding(seed uint64) Schedule {
-	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
+	s := Schedule{Seed: seed, Nodes: 3}
 	a := &scheduleBuilder{Rand: rand.New(rand.NewPCG(seed, 0)), nodes: s.Nodes}
 	a.add("discard", a.anyNode())
 	a.wait(pick(a.Rand, 300, 4000))
@@ -59,15 +59,13 @@ func Discarding(seed uint64) Schedule {
 func sometimesAged(s Schedule) Schedule {
 	age := Step{After: 2 * time.Second, Action: "minutes", Amount: fsm.LongMemory/60_000 + 1}
 	switch {
-	case s.Release < ThisRelease:
+	case s.Upgrade:
 		s.Steps = append(s.Steps, age)
 	case newRand(s.Seed, 30).IntN(6) == 0:
 		s.Steps = slices.Insert(s.Steps, 0, age)
 	}
 	return s
 }
-
-func earlierRelease(seed uint64) int { return 1 + newRand(seed, 6).IntN(PreviousLevel) }
 
 // finish stores the steps in s and converts each absolute time to the delay since the previous step.
 func (a *scheduleBuilder) finish(s Schedule) Schedule {

@@ -10,7 +10,7 @@ func Consensus(seed uint64) Schedule {
 	}
 
 	a := &consensusBuilder{scheduleBuilder{Rand: newRand(seed, 10)}}
-	s := Schedule{Seed: seed, Nodes: pick(a.Rand, 3, 3, 3, 3, 3, 3, 3, 5), Release: ThisRelease, Consensus: true}
+	s := Schedule{Seed: seed, Nodes: pick(a.Rand, 3, 3, 3, 3, 3, 3, 3, 5), Consensus: true}
 	if a.IntN(10) == 0 {
 		s.Sites = pick(a.Rand, "1+2r", "1+2r", "3+1r", "3+2r", "1+1+1")
 		s.Nodes = len(places(s.Sites))

@@ -4,7 +4,7 @@ import "slices"
 
 // Hostile generates a schedule in which approvals are on and an administrator tries to destroy data.
 func Hostile(seed uint64) Schedule {
-	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
+	s := Schedule{Seed: seed, Nodes: 3}
 	a := &siteBuilder{scheduleBuilder: scheduleBuilder{Rand: newRand(seed, 65), nodes: s.Nodes}}
 	a.addNow(approvalsStep, 0, 0)
 	a.waitAtLeast(500)
@@ -49,7 +49,7 @@ func (a *scheduleBuilder) passWaitingPeriods() {
 // sometimesHostile appends a hostile administrator to some schedules. The earlier steps are played as without it.
 func sometimesHostile(s Schedule) Schedule {
 	a := &scheduleBuilder{Rand: newRand(s.Seed, 65), nodes: s.Nodes}
-	if s.Release < ThisRelease || a.IntN(12) > 0 {
+	if s.Upgrade || a.IntN(12) > 0 {
 		return s
 	}
 	a.waitAtLeast(500)

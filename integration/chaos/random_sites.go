@@ -44,7 +44,7 @@ func Sites(seed uint64) Schedule {
 	if restores == "last" {
 		a.restore()
 	}
-	s := a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
+	s := a.finish(Schedule{Seed: seed, Nodes: a.nodes, Sites: layout})
 	return sometimesSuspensions(withAuditFaults(s))
 }
 
@@ -67,7 +67,7 @@ func Unnamed(seed uint64) Schedule {
 	}
 	needNames := []string{"site-bound", "away-after", "acknowledge-sites", "switchover", "failover-wrong-site"}
 	a.steps = slices.DeleteFunc(a.steps, func(s Step) bool { return slices.Contains(needNames, s.Action) })
-	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
+	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Sites: layout})
 }
 
 func (a *siteBuilder) place(layout string) {

@@ -26,9 +26,6 @@ func (r *run) others(n *node) []*node {
 // loseMajority wipes all disks but one, while the remaining node is fully up to date. The recovery must therefore lose
 // nothing.
 func loseMajority(r *run, n *node, _ int) error {
-	if !r.levelTaken(2) {
-		return errSkip
-	}
 	r.users.stop()
 	if err := r.healAll(); err != nil {
 		return err
@@ -38,7 +35,7 @@ func loseMajority(r *run, n *node, _ int) error {
 }
 
 func copyDirectory(r *run, n *node, _ int) error {
-	if !r.levelTaken(ThisRelease) {
+	if !r.isAtNewestLevel() {
 		return errSkip
 	}
 	return r.withUsersPaused(func() (err error) {

@@ -60,18 +60,14 @@ func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 	})
 }
 
-// releaseCarelessly returns an action that tries to release the held deletions without reviewing the keys. The action
-// uses either the current API call or the older call that scripts for Lockstep's release 2 make.
+// releaseCarelessly returns an action that tries to release the held deletions without reviewing the keys.
 func releaseCarelessly(how mistake) action {
 	return func(r *run, n *node, _ int) error {
 		if !r.allUpgraded() {
 			return errSkip
 		}
-		c, script := r.users.root.clientFor(n), r.rng.IntN(2) == 0
+		c := r.users.root.clientFor(n)
 		_, err := r.perform("release", how, n, func(ctx context.Context, _ shareHolders) error {
-			if script {
-				return c.ReleaseRestored(ctx)
-			}
 			_, err := c.Release(ctx, &ceremony.ReleaseRequest{})
 			return err
 		})

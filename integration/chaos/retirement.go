@@ -22,7 +22,7 @@ type retiringKey struct {
 // addRetiringKey creates the key with a few versions, may retire some, and waits until every node has that.
 func addRetiringKey(r *run, n *node, _ int) error {
 	r.sites.retiring = nil
-	if !r.sites.calm || r.schedule.Release < ThisRelease { // Earlier releases cannot retire versions.
+	if !r.sites.calm {
 		return errSkip
 	}
 

@@ -51,7 +51,7 @@ func Reverted(seed uint64) Schedule {
 		a.wait(1500)
 		restart(pick(a.Rand, keeper, keeper, a.anyNode()))
 	}
-	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Consensus: true})
+	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Consensus: true})
 }
 
 // imageAll ends all faults, and takes an image of every disk at the same moment.

@@ -27,7 +27,7 @@ func addSpareRights(r *run, _ *node, count int) error {
 		if r.schedule.suspends() {
 			kind = pick(r.rng, kind, "suspension", "session")
 		}
-		if kind == "grant" && r.levelTaken(ThisRelease) && r.schedule.Seed%2 == 0 {
+		if kind == "grant" && r.isAtNewestLevel() && r.schedule.Seed%2 == 0 {
 			kind = namesake
 		}
 		spare := &right{kind: kind, name: "spare-" + r.users.uniqueString() + "-" + kind}

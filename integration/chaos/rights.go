@@ -36,10 +36,7 @@ const wardName = "ward"
 
 // pickRights returns the kinds of a run's rights.
 func (u *users) pickRights(rng *rand.Rand) []string {
-	kinds := []string{"key-state", "key-policy", "grant", "user-policy", "access-key", "key-tag"}
-	if u.schedule.Release >= 4 { // The binaries of releases 1 to 3 may go by a user's outdated tags.
-		kinds = append(kinds, "user-tag")
-	}
+	kinds := []string{"key-state", "key-policy", "grant", "user-policy", "access-key", "key-tag", "user-tag"}
 	rng.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	if rng.IntN(importOdds) == 0 {
 		kinds[0] = "material"

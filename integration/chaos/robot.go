@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
@@ -191,9 +192,9 @@ func (r *run) watch(ctx context.Context, n *node) {
 		}
 		r.withLock(func(history *check.History) {
 			if h.Level != nil {
-				r.level = max(r.level, int(h.Level.Taken))
+				r.level = max(r.level, h.Level.Taken)
 			}
-			if r.level > r.schedule.Release && history.LevelTakenAt == 0 {
+			if r.level > r.schedule.firstLevel() && history.LevelTakenAt == 0 {
 				history.LevelTakenAt = r.now()
 			}
 			if h.Reason == "digest_split" || strings.Contains(h.Warning, "differs from the majority's") {
@@ -221,8 +222,8 @@ func (r *run) askHealth(ctx context.Context, n *node) (*client.Health, error) {
 	return n.anonymousClient.Health(ctx)
 }
 
-func (r *run) levelTaken(level int) (taken bool) {
-	r.withLock(func(*check.History) { taken = r.level >= level })
+func (r *run) isAtNewestLevel() (taken bool) {
+	r.withLock(func(*check.History) { taken = r.level >= level.Newest })
 	return taken
 }
 

@@ -70,7 +70,7 @@ type run struct {
 	counts  map[string]int          // guarded by mu
 	shares  [][]kms.SensitiveString // guarded by mu: every set of shares that was handed out
 	backups []*savedBackup          // guarded by mu
-	level   int                     // guarded by mu: the highest level that any node has reported
+	level   uint32                  // guarded by mu: the highest level that any node has reported
 
 	records   records         // guarded by mu
 	openCalls []time.Duration // guarded by mu: when each call in progress at the REST door began

@@ -1,27 +1,26 @@
 package chaos
 
 import (
+	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 )
 
 // Schedule is a sequence of faults and operator actions for a cluster. It is plain data, so that a failing schedule can
 // be shortened and stored. Its text form has a header and one line per step, and "#" starts a comment:
 //
-//	seed 16 nodes 3 release 3
+//	seed 16 nodes 3
 //	1.2s kill 3
 //	40ms delay 1 200
-//
-// A header without a release means ThisRelease, so that a stored schedule always tests the newest code.
 type Schedule struct {
-	Seed    uint64 // seeds the configuration, the users and the world's randomness
-	Nodes   int
-	Release int // the release that the nodes start with, from 1 to ThisRelease
+	Seed  uint64 // seeds the configuration, the users and the world's randomness
+	Nodes int
+	// Upgrade starts the nodes with the previous release. The header then begins with "upgrade".
+	Upgrade bool
 	// Sites is the number of nodes at each site, such as "2+2+1", or "" for a cluster without sites. In "3+2r" the
 	// second site has replicas. The header then ends with "sites 3+2r". In "2/1" the nodes fail in those groups, but
 	// have no setting site.
@@ -31,12 +30,16 @@ type Schedule struct {
 	Steps     []Step
 }
 
-// ThisRelease stands for the code that is being built. Schedules upgrade from one level to the next, so they name a
-// release by its highest level. TestRollingUpgrade covers earlier releases that have the same level as this one.
-const ThisRelease = int(fsm.NewestLevel)
+// PreviousLevel is the highest level that the previous release knows.
+const PreviousLevel = level.Floor
 
-// PreviousLevel is the level before ThisRelease.
-const PreviousLevel = 6
+// firstLevel returns the level at which the cluster is initialized.
+func (s Schedule) firstLevel() uint32 {
+	if s.Upgrade {
+		return PreviousLevel
+	}
+	return level.Newest
+}
 
 // Step is one action in a schedule.
 type Step struct {
@@ -61,8 +64,8 @@ func (s Schedule) actions() map[string]action {
 
 func (s Schedule) String() string {
 	lines := []string{fmt.Sprintf("seed %d nodes %d", s.Seed, s.Nodes)}
-	if s.Release != ThisRelease {
-		lines[0] += fmt.Sprint(" release ", s.Release)
+	if s.Upgrade {
+		lines[0] = "upgrade " + lines[0]
 	}
 	if s.Consensus {
 		lines[0] = "consensus " + lines[0]
@@ -88,25 +91,9 @@ func Parse(text string) (s Schedule, err error) {
 		switch words := strings.Fields(line); {
 		case len(words) == 0:
 		case s.Nodes == 0:
-			if s.Consensus = words[0] == "consensus"; s.Consensus {
-				words = words[1:]
-			}
-			if len(words) >= 4 && !slices.Contains(words, "release") {
-				words = slices.Insert(words, 4, "release", strconv.Itoa(ThisRelease))
-			}
-			if len(words) == 8 && words[6] == "sites" {
-				s.Sites = words[7]
-			}
-			if _, err := fmt.Sscanf(strings.Join(words, " "), "seed %d nodes %d release %d", &s.Seed, &s.Nodes,
-				&s.Release); err != nil || s.Sites == "" && s.Nodes != 3 && s.Nodes != 5 {
-				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3', with 3 or 5 nodes", i+1)
-			}
-			if s.Release < 1 || (s.Release > PreviousLevel && s.Release != ThisRelease) {
-				return s, fmt.Errorf("line %d: the releases are 1 to %d, and %d", i+1, PreviousLevel, ThisRelease)
-			}
-			if len(words) > 6 && (s.Nodes == 0 || len(places(s.Sites)) != s.Nodes || s.Release < sitesRelease) {
-				return s, fmt.Errorf("line %d: sites are given like 'nodes 5 sites 3+2r', "+
-					"with 1 to 3 nodes at each of 2 or 3 sites", i+1)
+			s, err = parseHeader(strings.Join(words, " "))
+			if err != nil {
+				return s, fmt.Errorf("line %d: %w", i+1, err)
 			}
 		default:
 			step, err := parseStep(words, s.Machines(), s.actions())
@@ -118,6 +105,23 @@ func Parse(text string) (s Schedule, err error) {
 	}
 	if s.Nodes == 0 {
 		return s, fmt.Errorf("the schedule is empty")
+	}
+	return s, nil
+}
+
+func parseHeader(line string) (s Schedule, err error) {
+	line, s.Consensus = strings.CutPrefix(line, "consensus ")
+	line, s.Upgrade = strings.CutPrefix(line, "upgrade ")
+	line, sites, hasSites := strings.Cut(line, " sites")
+	s.Sites = strings.TrimSpace(sites)
+
+	_, err = fmt.Sscanf(line+"\n", "seed %d nodes %d\n", &s.Seed, &s.Nodes)
+	hasUsualSize := s.Nodes == 3 || s.Nodes == 5
+	switch {
+	case err != nil, !hasSites && !hasUsualSize:
+		return s, errors.New("a schedule begins like 'seed 1 nodes 3', with 3 or 5 nodes")
+	case hasSites && (s.Nodes == 0 || len(places(s.Sites)) != s.Nodes):
+		return s, errors.New("sites are given like 'nodes 5 sites 3+2r', with 1 to 3 nodes at each of 2 or 3 sites")
 	}
 	return s, nil
 }

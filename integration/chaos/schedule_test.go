@@ -42,10 +42,10 @@ func TestEveryCarelessScheduleHasASlip(t *testing.T) {
 }
 
 func TestParseNamesWhatIsWrong(t *testing.T) {
-	const head = "\ufeffseed 1 nodes 3 release 2 # why\r\n"
+	const head = "\ufeffupgrade seed 1 nodes 3 # why\r\n"
 	for text, want := range map[string]string{
-		"seed 1 nodes 4 release 3 sites 3+2r": "sites are given", "seed 1 nodes 3 release 3 sites": "sites are given",
-		"": "empty", "seed 1 nodes 4 release 2": "3 or 5", "seed 1 nodes 3 release 0": "the releases are",
+		"seed 1 nodes 4 sites 3+2r": "sites are given", "seed 1 nodes 3 sites": "sites are given",
+		"": "empty", "seed 1 nodes 4": "3 or 5", "seed 1 nodes 3 more": "begins like",
 		head + "kill": "line 2: a step is", head + "1s burn 1": `"burn"`, head + "1s kill 5": "no node 5",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
@@ -55,7 +55,7 @@ func TestParseNamesWhatIsWrong(t *testing.T) {
 }
 
 func TestShortenKeepsWhatFailsAtItsTime(t *testing.T) {
-	const text = "seed 1 nodes 3 release 2\n1s cut 1\n1s kill 2\n1s heal 1\n1s stop 3\n1s empty 1\n1s start 2\n"
+	const text = "upgrade seed 1 nodes 3\n1s cut 1\n1s kill 2\n1s heal 1\n1s stop 3\n1s empty 1\n1s start 2\n"
 	long, err := Parse(text)
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestShortenKeepsWhatFailsAtItsTime(t *testing.T) {
 		}
 		return has("kill") && has("empty")
 	})
-	if short.String() != "seed 1 nodes 3 release 2\n2s kill 2\n3s empty 1\n" || long.String() != text {
+	if short.String() != "upgrade seed 1 nodes 3\n2s kill 2\n3s empty 1\n" || long.String() != text {
 		t.Errorf("%v\nbecame\n%v", long, short)
 	}
 }

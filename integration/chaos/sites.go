@@ -16,8 +16,6 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-const sitesRelease = 3 // the first release with sites
-
 // place is where a node stands, and how it is configured there.
 type place struct {
 	site    string

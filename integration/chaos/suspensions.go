@@ -14,14 +14,14 @@ import (
 const suspensionsStep = "suspensions"
 
 func sometimesSuspensions(s Schedule) Schedule {
-	if s.Release == ThisRelease && newRand(s.Seed, 62).IntN(3) == 0 {
+	if !s.Upgrade && newRand(s.Seed, 62).IntN(3) == 0 {
 		s.Steps = slices.Insert(s.Steps, 0, Step{Action: suspensionsStep})
 	}
 	return s
 }
 
 func (s Schedule) suspends() bool {
-	return s.Release >= 5 && slices.ContainsFunc(s.Steps, func(s Step) bool { return s.Action == suspensionsStep })
+	return slices.ContainsFunc(s.Steps, func(s Step) bool { return s.Action == suspensionsStep })
 }
 
 // suspendAndResume ends an identity's sessions, and leaves its other credentials valid.

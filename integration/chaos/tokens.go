@@ -5,14 +5,14 @@ import (
 	"errors"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // sometimesRestoreTokens ends some schedules with restoreTokens, so that it starts from many different histories.
 func sometimesRestoreTokens(s Schedule) Schedule {
-	if rng := newRand(s.Seed, 61); s.Release == ThisRelease && rng.IntN(8) == 0 {
+	rng := newRand(s.Seed, 61)
+	if !s.Upgrade && rng.IntN(8) == 0 {
 		s.Steps = append(s.Steps, Step{Action: "restore-tokens", Node: 1, Amount: 1 + rng.IntN(2)})
 	}
 	return s
@@ -31,9 +31,6 @@ type tokenTrial struct {
 // restoreTokens backs up and restores the given number of times, into the running cluster or into empty nodes. Exactly
 // the tokens that were valid in the backup must then be valid, at every node.
 func restoreTokens(r *run, _ *node, rounds int) error {
-	if !r.levelTaken(int(level.RestoredTokens.Level)) {
-		return errSkip
-	}
 	if err := r.withUsersPaused(r.healAll); err != nil {
 		return err
 	}
@@ -46,7 +43,7 @@ func restoreTokens(r *run, _ *node, rounds int) error {
 			return err
 		}
 	}
-	if r.schedule.suspends() && r.levelTaken(ThisRelease) {
+	if r.schedule.suspends() && r.isAtNewestLevel() {
 		if err := t.addHeir(); err != nil {
 			return err
 		}

@@ -76,7 +76,7 @@ func (u *users) prepare() (err error) {
 		u.setUp(newKey(kms.CreateKeyRequest{}, &u.key)), u.setUp(newKey(kms.CreateKeyRequest{}, &u.probeKey)))
 	u.keys = []string{u.key, u.probeKey}
 	u.ownedFolder = newFolder("owned", u.key)
-	if err == nil && u.schedule.Release >= 4 {
+	if err == nil {
 		err = u.addAppRole(countedRole, countedUses)
 	}
 	for _, kind := range u.pickRights(rng) {
@@ -127,10 +127,8 @@ func (u *users) start() {
 	u.do(func(ctx context.Context) { u.keepEditing(ctx, editing) })
 	registering := newRand(u.schedule.Seed, 1_000_000+uint64(u.serial.Load()))
 	u.do(func(ctx context.Context) { u.keepRegistering(ctx, registering) })
-	if u.schedule.Release >= 4 {
-		logins := newRand(u.schedule.Seed, 1<<32+uint64(u.serial.Load()))
-		u.do(func(ctx context.Context) { u.keepLoggingIn(ctx, logins) })
-	}
+	logins := newRand(u.schedule.Seed, 1<<32+uint64(u.serial.Load()))
+	u.do(func(ctx context.Context) { u.keepLoggingIn(ctx, logins) })
 }
 
 // generateLoad starts user operations at random times, often two at once, without waiting for earlier operations to

@@ -91,8 +91,8 @@ type Machine interface {
 	// Addrs returns the URL of the API and the host:port for peers. The URL uses https unless it is on loopback.
 	Addrs() (api, peer string)
 
-	// Start runs 'lockstep server' of the given release with the given flags. It does not wait for the node to come up.
-	Start(flags map[string]string, release int) error
+	// Start runs 'lockstep server' of this release or the previous one. It does not wait for the node to come up.
+	Start(flags map[string]string, previous bool) error
 	// Down reports whether the process has exited and released its files. If it exited by itself, the second result is
 	// its last message.
 	Down() (down bool, why string)

@@ -14,8 +14,6 @@ const (
 	sharePath = "/media/backups"
 	// mountShare mounts the same directory of the test on every machine.
 	mountShare = "mount --bind /mnt/share " + sharePath
-	// dropInOfRelease6 is what setup wrote then, without the comments.
-	dropInOfRelease6 = "[Service]\nReadWritePaths=\"-" + sharePath + "/lockstep\"\n"
 )
 
 // hangShare replaces the share with a FUSE mount that has no server. Every call to it hangs, as with a hard NFS mount.
@@ -82,15 +80,11 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(shared, "lockstep_test.deb"), content, 0o644))
 	check(t, os.Chmod(shared, 0o755))
 	check(t, os.Mkdir(filepath.Join(shared, "share"), 0o755))
-	scriptOfRelease6, err := exec.Command("git", "show", "d7b159e3:cmd/lockstep/internal/setupcmd/install.sh").Output()
-	check(t, err)
 
 	machines := bootAll(t, shared, "desk", "kms1", "kms2", "kms3")
 	c := &sharingCluster{operator: &operator{machine: machines["desk"]}, steps: setupSteps(t)}
 	setup := strings.Replace(c.steps[0], "/mnt/backups", sharePath, 1)
 	c.follow("cp /mnt/*.deb .\n"+setup+"sed -i 's/schedule: 24h/schedule: 1m/' prod/kms?/config.yaml", "")
-	c.run(user, dropInOfRelease6, "cat > prod/kms3/backup.conf")
-	c.run(user, string(scriptOfRelease6), "cat > prod/kms3/install.sh")
 
 	// The share is not mounted on kms1 during the installation.
 	for _, name := range []string{"kms1", "kms2", "kms3"} {
@@ -102,7 +96,7 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 		}
 		c.wantText(c.follow(strings.TrimSpace(c.steps[1])+" "+name, ""), "own disk", name == "kms1")
 	}
-	kms1, kms3 := c.nodes[0], c.nodes[2]
+	kms1 := c.nodes[0]
 	c.initialize(c.steps)
 	c.exports += "export LOCKSTEP_PROFILE=prod/operator\n"
 	c.follow("lockstep key create --alias alias/a; echo hello | lockstep encrypt alias/a > encrypted", "")
@@ -113,19 +107,11 @@ func TestThreeHostsByThePageWithAFailingShare(t *testing.T) {
 	kms1.sh("install -d -o lockstep -m 700 " + sharePath + "/lockstep") // The warning says so.
 	c.await("lockstep doctor --production || true", "own disk", 0)
 
-	// The share fails, and all nodes restart. Only the drop-in of release 6 keeps a node from starting.
+	// The share fails, and all nodes restart.
 	for _, n := range c.nodes {
 		check(t, hangShare(n).Close())
 		n.sh("systemctl restart --no-block lockstep")
 	}
-	kms3.await("journalctl --unit lockstep | grep 226/NAMESPACE")
-	_, setup, _ = strings.Cut(setup, "\n")
-	c.wantText(c.follow(setup, ""), "backup.conf or install.sh is outdated for kms3, so", true)
-	c.wantText(c.follow("rm prod/kms3/backup.conf prod/kms3/install.sh\n"+setup, ""), "Warning", false)
-	c.follow(`scp prod/kms3/backup.conf kms3.example.com:
-ssh kms3.example.com
-sudo cp backup.conf /etc/systemd/system/lockstep.service.d
-sudo systemctl daemon-reload; sudo systemctl restart lockstep`, "")
 	c.resumes()
 
 	// The share hangs, and all nodes restart. Calls to the old mount keep hanging after it has been replaced.

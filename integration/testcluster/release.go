@@ -13,31 +13,18 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
-// These are the commits of past releases. Every later release opens the data that they stored.
-const (
-	Release1 = "3ab29cbae8ffb851302d8258ba0b9acfe22f172d"
-	Release2 = "35f0dffa2f17c49c54e2611e2f4922d3cb75071c"
-	Release3 = "bbd71e2e8f08cff2c9eda473ef9059cf0eaaeea6"
-	Release4 = "24c612c133542276f1a92ed8705ea070aba895e3"
-	Release5 = "a641b8c08820694c3102405c01514fe87bf211b9"
-	Release6 = "d7b159e36a06a60476cc2a6898110cca76efd5fb"
-	Release7 = "ac676f9962b152aa44eb2759b1e674e475e174df"
-	Release8 = "2079aefea8d3c0a3d676c2083cbc07ec08a1034d"
-	Release9 = "d5e7e6d73a61716d5a17e31ed2b091cb30cbccb8"
-)
-
-// Commits maps each release number to its commit.
-var Commits = map[int]string{1: Release1, 2: Release2, 3: Release3, 4: Release4, 5: Release5, 6: Release6,
-	7: Release7, 8: Release8, 9: Release9}
+// LastCommit is the commit of the last release, which is the only one that can run beside this source. Earlier releases
+// are tested with the data that they stored.
+const LastCommit = "d5e7e6d73a61716d5a17e31ed2b091cb30cbccb8"
 
 // ErrNoHistory says that an earlier release cannot be built from this copy of the source.
 var ErrNoHistory = errors.New("the source of an earlier release is missing")
 
-// Release is like BuildRelease, for use in a test. If the git history is missing, it skips the test. In CI it fails the
-// test instead.
-func Release(tb testing.TB, commit string) string {
+// LastRelease returns the binary of the last release. If the git history is missing, it skips the test. In CI it fails
+// the test instead.
+func LastRelease(tb testing.TB) string {
 	tb.Helper()
-	path, err := BuildRelease(released.SourceDir(tb), commit)
+	path, err := BuildRelease(released.SourceDir(tb), LastCommit)
 	if errors.Is(err, ErrNoHistory) {
 		need.Missing(tb, "%v", err)
 	}

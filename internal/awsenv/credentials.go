@@ -108,7 +108,7 @@ type tokenFile string
 
 // GetIdentityToken implements stscreds.IdentityTokenRetriever.
 func (f tokenFile) GetIdentityToken() ([]byte, error) {
-	token, err := text.ReadFile(string(f), maxCredentialBytes)
+	token, err := text.ReadText(string(f), maxCredentialBytes)
 	return bytes.TrimSpace(token), err
 }
 

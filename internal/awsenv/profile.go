@@ -49,12 +49,13 @@ func (env Env) profile(name string) (map[string]string, error) {
 		if path == "" && home == "" {
 			continue
 		}
-		raw, err := text.ReadFile(cmp.Or(path, filepath.Join(home, ".aws", f.file)), maxCredentialBytes)
+		raw, err := text.ReadText(cmp.Or(path, filepath.Join(home, ".aws", f.file)), maxCredentialBytes)
 		// Ignore errors for the default paths, because a daemon often has no home directory or may not read it. If an
 		// environment variable names the file, ignore only the error that the file is missing.
 		if err != nil && path != "" && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
+		defer clear(raw)
 		if name == "default" {
 			maps.Copy(settings, section(string(raw), name))
 		}
@@ -70,7 +71,7 @@ func (env Env) profile(name string) (map[string]string, error) {
 func section(file, name string) map[string]string {
 	settings := map[string]string{}
 	inside, parent := false, ""
-	for raw := range strings.Lines(strings.TrimPrefix(file, "\uFEFF")) {
+	for raw := range strings.Lines(file) {
 		line := strings.TrimSpace(raw)
 		key, value, _ := strings.Cut(line, "=")
 		key = strings.ToLower(strings.TrimSpace(key))

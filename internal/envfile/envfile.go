@@ -150,6 +150,7 @@ func parseEntries(file []byte) (entries []entry, err error) {
 		return nil, fmt.Errorf("the text is larger than %d bytes", maxBytes)
 	}
 	file, err = text.Decode(file)
+	defer clear(file)
 	if err == nil {
 		err = jsoncheck.UTF8(file)
 	}

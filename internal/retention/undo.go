@@ -7,8 +7,8 @@ import (
 )
 
 // HideUndoValues soft-deletes the values of s that were overwritten or deleted at or after since, the time from which
-// its mount was KV version 1. With mark, which needs level 5, they also become UndoOnly. It reports whether s changed.
-func HideUndoValues(s *kms.Secret, since, now int64, mark bool) (changed bool) {
+// its mount was KV version 1. They also become UndoOnly. It reports whether s changed.
+func HideUndoValues(s *kms.Secret, since, now int64) (changed bool) {
 	for i, before := range s.Versions {
 		v := &s.Versions[i]
 		if i < len(s.Versions)-1 {
@@ -20,7 +20,7 @@ func HideUndoValues(s *kms.Secret, since, now int64, mark bool) (changed bool) {
 		} else if s.HasValue() || v.Deleted < since {
 			continue
 		}
-		v.UndoOnly = mark
+		v.UndoOnly = true
 		changed = changed || *v != before
 	}
 	return changed

@@ -182,7 +182,8 @@ func Cut(text string) (shares, begun, rest string, lacks int) {
 	end, lacks := last, Length
 	for line := range strings.Lines(text[last:]) {
 		end += len(line)
-		if lacks -= utf8.RuneCountInString(Compact(blankAnnotations(line))); lacks <= 0 {
+		lacks -= utf8.RuneCountInString(Compact(blankAnnotations(line)))
+		if lacks <= 0 {
 			return text[:end], "", text[end:], 0
 		}
 	}

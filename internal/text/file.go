@@ -32,3 +32,17 @@ func ReadFile(file string, limit int64) ([]byte, error) {
 	}
 	return content.Bytes(), nil
 }
+
+// ReadText is like ReadFile, and decodes the file as Decode does.
+func ReadText(file string, limit int64) ([]byte, error) {
+	raw, err := ReadFile(file, limit)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(raw)
+	decoded, err := Decode(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", file, err)
+	}
+	return decoded, nil
+}

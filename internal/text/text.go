@@ -9,49 +9,38 @@ package text
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"regexp"
-	"unicode/utf16"
-	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// byteOrderMark is the byte order mark in UTF-8.
-var byteOrderMark = []byte("\uFEFF")
+var (
+	laterMark   = []byte("\n\uFEFF")
+	replacement = []byte("\uFFFD") // what the decoder makes of a broken code unit
+)
 
-// Decode converts raw to UTF-8 and removes byte order marks, including those in the middle of concatenated files.
-// UTF-16 is recognized by its byte order mark. The error message suggests a fix and is meant to follow the file's name.
+// Decode returns a copy of raw in UTF-8, without byte order marks, also where files were concatenated. Wipe the copy of
+// a secret too. The error suggests a fix and is meant to follow the file's name.
 func Decode(raw []byte) ([]byte, error) {
-	var order binary.ByteOrder
+	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
 	switch {
-	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	case bytes.IndexByte(raw, 0) >= 0:
-		return nil, errors.New("is binary, or UTF-16 without a byte-order mark: save it as UTF-8")
+	case err != nil, bytes.Count(decoded, replacement) > bytes.Count(raw, replacement):
+		err = errors.New("is truncated or damaged UTF-16: save it as UTF-8")
+	case bytes.IndexByte(decoded, 0) >= 0:
+		err = errors.New("is binary, or UTF-16 without a byte-order mark: save it as UTF-8")
+	case !bytes.Contains(decoded, laterMark):
+		return decoded, nil
 	}
-	if order != nil {
-		if len(raw)%2 != 0 {
-			return nil, errors.New("is truncated UTF-16: save it as UTF-8")
-		}
-		units := make([]uint16, len(raw)/2)
-		for i := range units {
-			units[i] = order.Uint16(raw[2*i:])
-		}
-		raw = make([]byte, 0, len(raw)/2)
-		for _, r := range utf16.Decode(units) {
-			raw = utf8.AppendRune(raw, r)
-		}
-		clear(units)
+
+	defer clear(decoded)
+	if err != nil {
+		return nil, err
 	}
-	raw = bytes.TrimPrefix(raw, byteOrderMark)
-	if bytes.Contains(raw, byteOrderMark) {
-		raw = bytes.ReplaceAll(raw, append([]byte("\n"), byteOrderMark...), []byte("\n"))
-	}
-	return raw, nil
+	return bytes.ReplaceAll(decoded, laterMark, []byte("\n")), nil
 }
 
 var (
@@ -72,6 +61,7 @@ func PEM(raw []byte) ([]byte, error) {
 	if err != nil || !bytes.Contains(decoded, pemBegin) {
 		return decoded, err
 	}
+	defer clear(decoded)
 	decoded = joinedBlocksPattern.ReplaceAll(decoded, []byte("-----\n-----BEGIN "))
 	decoded = bytes.ReplaceAll(decoded, []byte("\r\n"), []byte("\n"))
 	lines := bytes.Split(bytes.ReplaceAll(decoded, []byte("\r"), []byte("\n")), []byte("\n"))
@@ -129,6 +119,7 @@ func ReadPEM(file string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer clear(raw)
 	blocks, err := PEM(raw)
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", file, err)

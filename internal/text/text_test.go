@@ -31,13 +31,32 @@ func TestDecode(t *testing.T) {
 		"Latin-1 in a comment":      {[]byte("M\xfcller"), "M\xfcller"},
 		"UTF-16 as Notepad has it":  {utf16Of("aü😀\r\n", binary.LittleEndian), "aü😀\r\n"},
 		"UTF-16 the other way":      {utf16Of("aü", binary.BigEndian), "aü"},
+		"U+FFFD in UTF-8":           {[]byte("a\uFFFDb"), "a\uFFFDb"},
+		"U+FFFD after a mark":       {[]byte("\uFEFFa\uFFFDb"), "a\uFFFDb"},
+		"Latin-1 after a mark":      {[]byte("\uFEFFM\xfcller"), "M\xfcller"},
 		"UTF-16 of nothing but its": {utf16Of("", binary.BigEndian), ""},
 	} {
-		if got, err := Decode(c.raw); err != nil || string(got) != c.want {
+		before := bytes.Clone(c.raw)
+		got, err := Decode(c.raw)
+		if err != nil || string(got) != c.want {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
+		clear(got)
+		if !bytes.Equal(c.raw, before) {
+			t.Errorf("%s: wiping the result changed the input to %q", name, c.raw)
+		}
 	}
-	for name, raw := range map[string][]byte{"UTF-16 without a mark": utf16Of("abc", binary.LittleEndian)[2:], "cut off": utf16Of("abc", binary.LittleEndian)[:5], "bytes": {1, 0, 2}} {
+	for name, raw := range map[string][]byte{
+		"UTF-16 without a mark":  utf16Of("abc", binary.LittleEndian)[2:],
+		"an odd length":          utf16Of("abc", binary.LittleEndian)[:5],
+		"half a pair at the end": utf16Of("a😀", binary.LittleEndian)[:6],
+		"a lone high surrogate":  {0xfe, 0xff, 0xd8, 0x3d, 0, 'a'},
+		"a lone low surrogate":   {0xfe, 0xff, 0xde, 0, 0, 'a'},
+		"U+FFFD in UTF-16":       utf16Of("a\uFFFDb", binary.LittleEndian), // It looks like a broken code unit.
+		"NUL in UTF-16":          utf16Of("a\x00b", binary.BigEndian),
+		"NUL after a mark":       []byte("\uFEFFa\x00b"),
+		"bytes":                  {1, 0, 2},
+	} {
 		if got, err := Decode(raw); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}

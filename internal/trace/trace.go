@@ -14,6 +14,7 @@ package trace
 import (
 	"context"
 	"encoding/hex"
+	"strings"
 )
 
 // ID identifies the trace that a request belongs to and the caller's span in that trace. The zero value means no trace.
@@ -57,27 +58,10 @@ func Parse(s string) (id ID, ok bool) {
 	return id, true
 }
 
-// decodeHex fills the given slice by decoding lower-case hexadecimal digits, and reports whether they were valid.
+// decodeHex fills the given slice from hexadecimal digits, and reports whether they were valid and in lower case.
 func decodeHex(to []byte, s string) bool {
-	for i := range to {
-		high, low := hexValue(s[2*i]), hexValue(s[2*i+1])
-		if high > 15 || low > 15 {
-			return false
-		}
-		to[i] = high<<4 | low
-	}
-	return true
-}
-
-func hexValue(c byte) byte {
-	switch {
-	case c >= '0' && c <= '9':
-		return c - '0'
-	case c >= 'a' && c <= 'f':
-		return c - 'a' + 10
-	default:
-		return 0xff
-	}
+	_, err := hex.Decode(to, []byte(s))
+	return err == nil && !strings.ContainsAny(s, "ABCDEF")
 }
 
 // String returns the trace ID as 32 hex digits, or "" if there is no trace.

@@ -33,12 +33,12 @@ type (
 		// AheadSeconds is the number of seconds by which the timestamps in the cluster's log were ahead of the voters'
 		// clocks.
 		AheadSeconds int64 `json:"ahead_seconds,omitempty"`
-		// whether releasing the hold also sets the log's time back to the voters' clocks; this needs format level 3
+		// whether releasing the hold also sets the log's time back to the voters' clocks
 		SetBack bool `json:"set_back,omitempty"`
 		// reasons to keep deletions on hold, such as nodes that have not rejoined
 		Warnings []string `json:"warnings,omitempty"`
 		// Paused is true if a restored cluster is still waiting for the release that resumes key rotations and
-		// scheduled backups. Nodes of earlier releases omit it.
+		// scheduled backups.
 		Paused *bool `json:"paused,omitempty"`
 	}
 

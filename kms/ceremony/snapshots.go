@@ -35,7 +35,7 @@ type (
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
 
 		// The total size of all parts in bytes. If it is set, a backup that does not fit into the nodes' memory is
-		// refused at its first part. Nodes before release 7 refuse this field and the next two.
+		// refused at its first part.
 		Size int64 `json:"size,omitempty" is:"noted"`
 		// The number of records in the backup, according to its manifest.
 		Records int64 `json:"records,omitempty" is:"noted"`

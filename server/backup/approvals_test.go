@@ -58,8 +58,7 @@ func TestRollbackNeedsApprovalAndKeepsTheApprovers(t *testing.T) {
 			w := worldAt(t, 4)
 			w.putSecret("kv/a", "1")
 			old := w.save()
-			w.TakeLevel()
-			w.must(w.node.CatchUp(t.Context()))
+			w.raiseToFloor()
 			if from == "other approvers" {
 				w.requireApprovals(2)
 				w.asRoot().Approve(t, w.requestDestruction("kv/a"), "a", "b", "c")

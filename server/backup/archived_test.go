@@ -59,7 +59,7 @@ func (c *site) restart(n *node, at *coldStore) *node {
 
 func TestArchivedBackupsExpire(t *testing.T) {
 	archived := bucketError(t, "InvalidObjectState")
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		at := &coldStore{Directory: store.Directory{Path: c.dir}, after: 36 * time.Hour, opens: archived}
 		n := c.node("a", true, "")
 		for range 8 {
@@ -88,7 +88,7 @@ func TestNothingIsLostBeforeTheFirstCommand(t *testing.T) {
 
 func TestArchivedBackupsStayWhileOthersAreInDoubt(t *testing.T) {
 	archived := bucketError(t, "InvalidObjectState")
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		n := c.node("a", true, "")
 		c.days(2, n)
 		honest := n.newest.String()
@@ -115,7 +115,7 @@ func TestArchivedBackupsStayWhileOthersAreInDoubt(t *testing.T) {
 func TestArchivedBackupThatIsAheadStays(t *testing.T) {
 	archived := bucketError(t, "InvalidObjectState")
 	for _, seenBefore := range []bool{true, false} {
-		onSite(t, 6, func(c *site) {
+		onSite(t, func(c *site) {
 			file, _ := c.lose(1)
 			n := c.node("a", true, "")
 			if seenBefore {
@@ -140,7 +140,7 @@ func TestArchivedBackupThatIsAheadStays(t *testing.T) {
 
 func TestAMergeDoesNotSettleAnArchivedBackupOfAnotherHistory(t *testing.T) {
 	archived := bucketError(t, "InvalidObjectState")
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		image := c.state.View()
 		first, _ := c.lose(1)
 		pass(48 * time.Hour)
@@ -163,7 +163,7 @@ func TestAMergeDoesNotSettleAnArchivedBackupOfAnotherHistory(t *testing.T) {
 func TestDeniedDeletionIsRemindedOfAfterADay(t *testing.T) {
 	for denial, reminds := range map[error]bool{fs.ErrPermission: true, bucketError(t, "AccessDenied"): true,
 		bucketError(t, "RetentionPolicyNotMet"): false, store.ErrVersionRemains: false} {
-		onSite(t, 6, func(c *site) {
+		onSite(t, func(c *site) {
 			at := &coldStore{Directory: store.Directory{Path: c.dir}, deletion: denial}
 			n := c.restart(c.node("a", true, ""), at)
 			want := func(when string, want bool) {

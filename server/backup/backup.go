@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -93,7 +92,7 @@ func (k *Keeper) stateToBackUp() (*fsm.View, error) {
 }
 
 // SaveSnapshot implements service.Cluster. The backup is streamed.
-func (k *Keeper) SaveSnapshot(ctx context.Context, userAgent string) (*ceremony.SnapshotAnswer, error) {
+func (k *Keeper) SaveSnapshot(ctx context.Context) (*ceremony.SnapshotAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, discardPatience)
 	defer cancel()
 	v, err := k.stateToBackUp()
@@ -105,9 +104,6 @@ func (k *Keeper) SaveSnapshot(ctx context.Context, userAgent string) (*ceremony.
 			"discarded. Try again when 'lockstep operator rekey status' shows that it is dropped.")
 	}
 	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
-		if archive.NeedsWrapper(userAgent, v.Level()) {
-			return archive.WriteWrapped(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
-		}
 		_, err := archive.Write(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
 		return err
 	}}, nil
@@ -244,7 +240,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	if !initialized {
 		from.notes = append(from.notes, k.Backups.noteLater(ctx, from.manifest)...)
 	}
-	from.keepTokens = !q.EndTokens && level.Taken(now, level.RestoredTokens)
+	from.keepTokens = !q.EndTokens
 	answer, err := k.previewRestore(from)
 	switch {
 	case err != nil:
@@ -274,11 +270,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		if err != nil {
 			return nil, 0, err
 		}
-		if level.Knows(now, unchanged.Kind) {
-			guards = append(guards, unchanged)
-		} else { // That guard would stop older nodes. Approvals cannot be enabled without another level.
-			guards = append(guards, fsm.Guard{Kind: fsm.KindLevel, ID: fsm.LevelID(level.Approvals.Level)})
-		}
+		guards = append(guards, unchanged)
 		bound := from.catalog.View().RevocationBound()
 		from.close() // The state machine is about to build its own copy of the backup's state.
 		err = k.savePrevious(ctx, answer)
@@ -337,12 +329,9 @@ func IsRekeying(v *fsm.View) (pending bool) {
 	return pending
 }
 
-// checkRestoreAllowed refuses a restore if the cluster's format level does not allow it, or if a rekey is pending. A
-// restore in the middle of a rekey would leave the rekey's beginning and its end in different states.
+// checkRestoreAllowed refuses a restore while a rekey is pending. A restore in the middle of a rekey would leave the
+// rekey's beginning and its end in different states.
 func checkRestoreAllowed(v *fsm.View) error {
-	if err := level.Require(v, level.Restores); err != nil {
-		return err
-	}
 	if IsRekeying(v) {
 		return kms.Errorf(kms.CodeConflict, "A rekey is in progress. Run 'lockstep operator rekey finish' or "+
 			"'lockstep operator rekey cancel', then try again.")

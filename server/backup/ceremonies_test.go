@@ -40,11 +40,7 @@ func newWorld(t *testing.T) *world {
 
 func worldAt(t *testing.T, level uint32) *world {
 	t.Helper()
-	c := servicetest.New(t)
-	for c.State().Level() < level {
-		c.TakeLevel()
-	}
-	w := worldOf(t, c)
+	w := worldOf(t, clusterAt(t, level))
 	w.key = w.node.CreateKey(w.Root)
 	w.saved = w.save()
 	return w
@@ -68,7 +64,8 @@ func worldOf(t *testing.T, c *servicetest.Cluster) *world {
 		PreviousDir: filepath.Join(t.TempDir(), "before-restore"),
 		OldestTimes: func() (int64, int64, error) { return 0, 0, nil },
 	}
-	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged, Restore: w.keeper.RestoreSnapshot})
+	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged, Restore: w.keeper.RestoreSnapshot,
+		BeforePropose: w.keepRecordsOld})
 	return w
 }
 

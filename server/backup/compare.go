@@ -108,7 +108,7 @@ func (s *Schedule) compare(ctx context.Context, all []stored, may bool) (incompl
 			continue
 		}
 		all[i].lost = true
-		if isMerged(v, known, m) {
+		if anyHas(known.Merged, m) {
 			add.Merged = append(add.Merged, state)
 		} else {
 			s.protected[b.Name], ahead = true, append(ahead, b)
@@ -155,11 +155,6 @@ func lostInFailover(v *fsm.View, m *archive.Manifest) bool {
 	rejoined := func(f membership.Former) bool { return f.Merged.Epoch == m.Epoch && f.Merged.Index >= m.Index }
 	return m.Epoch < v.Epoch() && m.LogTime > failover.Stamp &&
 		!slices.ContainsFunc(membership.MergedStates(v), rejoined)
-}
-
-func isMerged(v *fsm.View, known marks, m *archive.Manifest) bool {
-	_, announced := v.Txn(mergeNotice(m.Digest), [32]byte{})
-	return announced || anyHas(known.Merged, m)
 }
 
 // hasOldShares reports whether the key shares were replaced after the backup, whose manifest may be nil.

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
@@ -33,11 +34,11 @@ type site struct {
 	dir   string
 }
 
-func onSite(t *testing.T, level uint32, test func(*site)) {
+func onSite(t *testing.T, test func(*site)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &site{T: t, first: keeper(t, "a"), dir: t.TempDir()}
 		c.boot(c.first.FSM.View())
-		for l := uint32(2); l <= level; l++ {
+		for l := uint32(2); l <= level.Floor; l++ {
 			c.put(fsm.KindLevel, fsm.LevelID(l), []byte{0})
 		}
 		test(c)
@@ -146,7 +147,7 @@ func (c *site) unmerged(n *node, want ...string) {
 }
 
 func TestAheadInALaterEpoch(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		image := c.state.View()
 		body, _ := cbor.Marshal([]uint64{fsm.NextEpoch(time.Now().UnixMilli(), 0, 1), fsm.FirstEpoch})
 		c.put(fsm.KindNode, fsm.FailoverID, body)
@@ -167,7 +168,7 @@ func TestAheadInALaterEpoch(t *testing.T) {
 }
 
 func TestDamageIsLogged(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		var log strings.Builder
 		n := c.node("a", true, "")
 		c.after(0, n)
@@ -186,7 +187,7 @@ func TestDamageIsLogged(t *testing.T) {
 }
 
 func TestFailureEndsWithAnotherNodesBackup(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		a, b := c.node("a", false, ""), c.node("b", true, "")
 		c.must(os.Remove(c.dir))
 		c.after(0, a, b)
@@ -199,38 +200,36 @@ func TestFailureEndsWithAnotherNodesBackup(t *testing.T) {
 }
 
 func TestAheadUntilMerged(t *testing.T) {
-	for _, level := range []uint32{5, 6} {
-		onSite(t, level, func(c *site) {
-			file, lost := c.lose(1)
-			// The leader is sealed and cannot read the destination. It overtakes the backup, and restarts.
-			n := c.node("a", true, "")
-			n.may.Store(false)
-			n.Store = store.Directory{Path: filepath.Join(c.dir, "missing")}
-			c.write(20)
-			c.after(time.Second, n)
-			c.boot(c.state.View())
-			n = c.node("a", true, n.Keeper.MarksFile)
-			c.days(6, n)
-			c.ahead(n, file)
-			other := c.node("b", false, "").Keeper
-			other.AfterMerge(c.Context(), lost, false)
-			c.days(1, n)
-			c.ahead(n, file)
-			other.AfterMerge(c.Context(), lost, true)
-			c.ahead(n, "")
-			c.after(relistInterval, n)
-			c.after(time.Hour)
-			c.days(1, n)
-			_, replicated := c.state.View().Get(fsm.KindRestore, marksID)
-			if c.has(file) || replicated != (level == 6) {
-				c.Errorf("level %d: kept %v, replicated %v", level, c.has(file), replicated)
-			}
-		})
-	}
+	onSite(t, func(c *site) {
+		file, lost := c.lose(1)
+		// The leader is sealed and cannot read the destination. It overtakes the backup, and restarts.
+		n := c.node("a", true, "")
+		n.may.Store(false)
+		n.Store = store.Directory{Path: filepath.Join(c.dir, "missing")}
+		c.write(20)
+		c.after(time.Second, n)
+		c.boot(c.state.View())
+		n = c.node("a", true, n.Keeper.MarksFile)
+		c.days(6, n)
+		c.ahead(n, file)
+		other := c.node("b", false, "").Keeper
+		other.AfterMerge(c.Context(), lost, false)
+		c.days(1, n)
+		c.ahead(n, file)
+		other.AfterMerge(c.Context(), lost, true)
+		c.ahead(n, "")
+		c.after(relistInterval, n)
+		c.after(time.Hour)
+		c.days(1, n)
+		_, replicated := c.state.View().Get(fsm.KindRestore, marksID)
+		if c.has(file) || !replicated {
+			c.Errorf("kept %v, replicated %v", c.has(file), replicated)
+		}
+	})
 }
 
 func TestAheadOnANodeThatReturnsLate(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		file, _ := c.lose(1)
 		leader := c.node("b", true, "")
 		leader.Store = store.Directory{Path: c.TempDir()}
@@ -243,7 +242,7 @@ func TestAheadOnANodeThatReturnsLate(t *testing.T) {
 }
 
 func TestAheadNeedsAConfirmedIndex(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		file, _ := c.lose(1)
 		n := c.node("a", false, "")
 		n.Confirm = func(context.Context) error { return errors.New("still applying the log") }
@@ -256,7 +255,7 @@ func TestAheadNeedsAConfirmedIndex(t *testing.T) {
 }
 
 func TestAheadOfTwoLostHistories(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		first, firstState := c.lose(2)
 		second, secondState := c.lose(3)
 		n := c.node("a", true, "")
@@ -273,7 +272,7 @@ func TestAheadOfTwoLostHistories(t *testing.T) {
 }
 
 func TestNothingIsAheadAfterASetBack(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		n := c.node("a", true, "")
 		jump := time.Now().Add(1000 * time.Hour).UnixMilli()
 		c.state.Apply(&raft.Log{Index: c.state.View().Index() + 1, Data: fsm.EncodeDropTombstones(jump)})
@@ -287,7 +286,7 @@ func TestNothingIsAheadAfterASetBack(t *testing.T) {
 }
 
 func TestExtraBackups(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		n := c.node("a", true, "")
 		c.after(0, n)
 		config, err := archive.SealConfig(c.state.View())
@@ -314,7 +313,7 @@ func TestExtraBackups(t *testing.T) {
 }
 
 func TestGoneBackup(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		a, b := c.node("a", true, ""), c.node("b", false, "")
 		c.after(0, a, b)
 		c.must(os.RemoveAll(c.dir))
@@ -340,7 +339,7 @@ func TestGoneBackup(t *testing.T) {
 }
 
 func TestUnreadManifestsAreKept(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		c.days(3, c.node("b", true, ""))
 		n := c.node("a", true, "")
 		n.Retain = time.Hour
@@ -360,7 +359,7 @@ func (s slowStore) Open(ctx context.Context, name string) (store.Content, error)
 }
 
 func TestManifestsBeyondTheTimeLimitAreReported(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		c.days(3, c.node("b", true, ""))
 		n := c.node("a", true, "")
 		n.Store = slowStore{store.Directory{Path: c.dir}}
@@ -372,35 +371,36 @@ func TestManifestsBeyondTheTimeLimitAreReported(t *testing.T) {
 	})
 }
 
+func failToPropose(context.Context, *fsm.Txn) (fsm.Outcome, error) {
+	return fsm.Outcome{}, errors.New("no leader")
+}
+
 func TestMergeSurvivesAFailedMark(t *testing.T) {
-	for _, level := range []uint32{5, 6} {
-		onSite(t, level, func(c *site) {
-			file, lost := c.lose(1)
-			n := c.node("a", true, "")
-			c.days(1, n)
-			c.write(1)
-			n.Keeper.Propose = func(context.Context, *fsm.Txn) (fsm.Outcome, error) {
-				return fsm.Outcome{}, errors.New("no leader")
-			}
-			n.Keeper.AfterMerge(c.Context(), lost, true)
-			n.Keeper.Propose = c.propose
-			c.after(checkInterval, n)
-			c.ahead(n, "")
-			c.count(3)
-			m, err := ReadManifest(c.Context(), n.Store, file)
-			c.must(err)
-			merges, err := ReadMerges(c.Context(), n.Store, n.newest.String())
-			if err != nil || merges.Has(m) != (level == 6) {
-				c.Errorf("level %d: the extra backup records %v: %v", level, merges, err)
-			}
-		})
-	}
+	onSite(t, func(c *site) {
+		file, lost := c.lose(1)
+		n := c.node("a", true, "")
+		c.days(1, n)
+		c.write(1)
+		n.Keeper.Propose = failToPropose
+		n.Keeper.AfterMerge(c.Context(), lost, true)
+		n.Keeper.Propose = c.propose
+		c.after(checkInterval, n)
+		c.ahead(n, "")
+		c.count(3)
+		m, err := ReadManifest(c.Context(), n.Store, file)
+		c.must(err)
+		merges, err := ReadMerges(c.Context(), n.Store, n.newest.String())
+		if err != nil || !merges.Has(m) {
+			c.Errorf("the extra backup records %v: %v", merges, err)
+		}
+	})
 }
 
 func TestLostMergeCausesNoBackups(t *testing.T) {
-	onSite(t, 5, func(c *site) {
+	onSite(t, func(c *site) {
 		image, n := c.state.View(), c.node("a", true, "")
 		c.write(9)
+		n.Keeper.Propose = failToPropose // Only the node's own file records the merge.
 		n.Keeper.AfterMerge(c.Context(), image, false)
 		c.boot(image)
 		n = c.node("a", true, n.Keeper.MarksFile)
@@ -411,7 +411,7 @@ func TestLostMergeCausesNoBackups(t *testing.T) {
 }
 
 func TestDamagedMarksStopRetentionUntilDeleted(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		n := c.node("a", true, "")
 		c.must(os.WriteFile(n.Keeper.MarksFile, []byte("?"), 0o600))
 		c.days(6, n)
@@ -452,13 +452,13 @@ func FuzzMarks(f *testing.F) {
 
 func TestBackupsWaitForADiscardedKeyring(t *testing.T) {
 	for _, dropped := range []bool{true, false} {
-		onSite(t, 6, func(c *site) {
+		onSite(t, func(c *site) {
 			discard := func(d fsm.Discard) { c.put(fsm.KindRestore, fsm.DiscardID, c.state.View().PutDiscard(d).Body) }
 			discard(fsm.Discard{Term: 2})
 			n := c.node("a", true, "")
 			c.after(58*time.Minute, n)
 			c.count(0)
-			if _, err := n.Keeper.SaveSnapshot(c.Context(), ""); err == nil {
+			if _, err := n.Keeper.SaveSnapshot(c.Context()); err == nil {
 				c.Error("a manual backup does not wait")
 			}
 			if err := n.save(c.Context(), archive.Name{}); !errors.Is(err, errDiscarding) {
@@ -474,7 +474,7 @@ func TestBackupsWaitForADiscardedKeyring(t *testing.T) {
 			}
 			c.after(0, n)
 			c.count(1)
-			_, err := n.Keeper.SaveSnapshot(c.Context(), "")
+			_, err := n.Keeper.SaveSnapshot(c.Context())
 			c.must(err)
 		})
 	}

@@ -136,6 +136,7 @@ func (w *world) rollBack() *archive.File {
 // tryMerge merges a backup, using the options in q.
 func (w *world) tryMerge(f *archive.File, q ceremony.MergeSnapshotRequest) (*ceremony.MergeSnapshotAnswer, error) {
 	w.t.Helper()
+	w.raiseToFloor()
 	staged := w.stageForRestore(f)
 	q.Stage, q.Parts, q.Proof = staged.Stage, staged.Parts, staged.Proof
 	if q.KeyShares == nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -233,14 +232,14 @@ func (k *Keeper) mark(add marks) (marks, error) {
 	return all, err
 }
 
-// replicate adds to the cluster's marks, if its level allows that.
+// replicate adds to the cluster's marks.
 func (k *Keeper) replicate(ctx context.Context, add marks) (err error) {
 	for range 5 { // Other nodes may be adding theirs.
 		v := k.FSM.View()
 		old, _ := v.Get(fsm.KindRestore, marksID)
 		shared, unreadable := decodeMarks(old.Body)
 		body := shared.with(add).repaired(v).encode()
-		if unreadable != nil || !level.Taken(v, level.BackupMarks) || bytes.Equal(body, old.Body) {
+		if unreadable != nil || bytes.Equal(body, old.Body) {
 			return unreadable
 		}
 		_, err = k.write(ctx, eventMarks, []fsm.Guard{{Kind: fsm.KindRestore, ID: marksID, Revision: old.Revision}},
@@ -261,27 +260,15 @@ func (k *Keeper) AfterMerge(ctx context.Context, from *fsm.View, complete bool) 
 	if complete {
 		add.Merged = historyOf(from)
 	}
-	var err error
-	if level.Taken(v, level.BackupMarks) {
-		if err = k.replicate(ctx, add); err == nil {
-			return
-		}
-	} else if complete {
-		_, err = k.Propose(ctx,
-			&fsm.Txn{ID: mergeNotice(from.Summary().Digest), Event: eventMarks, Based: k.LogNow(), Long: true})
+	err := k.replicate(ctx, add)
+	if err == nil {
+		return
 	}
 	_, unsaved := k.mark(add) // The schedule replicates them before its next backup, if it can.
 	k.merges.Add(1)
 	if err = errors.Join(err, unsaved); err != nil {
 		k.Logger.WarnContext(ctx, "the merge could not be recorded in the backup marks", "error", err)
 	}
-}
-
-// mergeNotice returns the id of the empty transaction that announces a complete merge while marks cannot be
-// replicated. The other nodes find it in the retry memory.
-func mergeNotice(digest [32]byte) (id fsm.TxnID) {
-	copy(id[:], digest[:])
-	return id
 }
 
 // historyOf selects a state and its known predecessors. It leaves out what that history had lost itself.

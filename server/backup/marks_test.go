@@ -30,14 +30,10 @@ func TestEveryFlippedBitInTheMarksIsFoundOrHarmless(t *testing.T) {
 			t.Errorf("bit %d: got %+v", bit, got)
 		}
 	}
-
-	if older, err := decodeMarks(want.encodeFile()); err != nil || string(older.encode()) != string(want.encode()) {
-		t.Errorf("release 8 reads %+v, %v", older, err)
-	}
 }
 
 func TestClusterLeavesTheLoopOfADamagedPause(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		n := c.node("a", true, "")
 		c.after(0, n)
 		c.count(1)
@@ -65,7 +61,7 @@ func TestClusterLeavesTheLoopOfADamagedPause(t *testing.T) {
 }
 
 func TestWrongMarksCauseOneBackup(t *testing.T) {
-	onSite(t, 6, func(c *site) {
+	onSite(t, func(c *site) {
 		n := c.node("a", true, "")
 		everything := span{Epoch: c.state.View().Epoch(), To: 1 << 60}
 		c.must(n.Keeper.replicate(c.Context(), marks{Ahead: []span{everything}}))

@@ -124,14 +124,6 @@ func (k *Keeper) checkMemory(ctx context.Context, stage string, d demand) error 
 			"again in a few seconds.").RetryIn(2 * time.Second)
 	}
 
-	if d.drill && d.partial { // It may be a restore that fits, whose client repeats the part as with earlier releases.
-		restore := d
-		restore.drill = false
-		if short, _ := restore.shortage(members); len(short) == 0 {
-			return kms.Errorf(kms.CodeThrottled, "%s", d.refusal(nodes, limit).Message)
-		}
-	}
-
 	k.dropStage(ctx, stage)
 	return d.refusal(nodes, limit)
 }

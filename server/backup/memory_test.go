@@ -40,8 +40,6 @@ func TestUploadMustFitIntoEveryNode(t *testing.T) {
 	type part = ceremony.StageSnapshotRequest
 	cgroup := memory.Budget{Used: 100 * mib, Soft: 230 * mib, Hard: 230 * mib}
 	runtimeOnly := memory.Budget{Used: 100 * mib, Soft: 230 * mib, Hard: 1 << 40}
-	older := cgroup
-	older.Older = true
 
 	for name, row := range map[string]struct {
 		budget  memory.Budget
@@ -51,7 +49,6 @@ func TestUploadMustFitIntoEveryNode(t *testing.T) {
 		"restore that fits":       {cgroup, part{Size: 90 * mib}, ""},
 		"large restore":           {cgroup, part{Size: 100 * mib}, "This backup needs a memory limit of 320"},
 		"many records":            {cgroup, part{Size: 90 * mib, Records: 10_000}, "320"},
-		"older node":              {older, part{Size: 90 * mib}, "384"},
 		"drill that fits":         {cgroup, part{Size: 80 * mib, Drill: true}, ""},
 		"large drill":             {cgroup, part{Size: 100 * mib, Drill: true}, "320"},
 		"restore with GOMEMLIMIT": {runtimeOnly, part{Size: 500 * mib}, ""},
@@ -202,21 +199,4 @@ func TestSilentMemberIsAskedAgain(t *testing.T) {
 		w.must(send(map[string]memory.Budget{"own": {Hard: 10 * mib}}))
 		w.wantShortOfMemory(send(map[string]memory.Budget{"own": {Used: 5 * mib, Hard: 10 * mib}, "small": {}}), "64")
 	})
-}
-
-// Release 6 throttled such a part, and a client that repeated it completed its restore.
-func TestPresumedDrillKeepsTheUploadOfARestoreThatFits(t *testing.T) {
-	w := newWorld(t)
-	w.must(w.stage(1))
-	w.limitFollower(memory.Budget{Used: 100 * mib, Soft: 230 * mib, Hard: 1 << 40})
-	part := ceremony.StageSnapshotRequest{Stage: stage(1), Part: 200, Data: []byte{1}, Drill: true}
-
-	_, err := w.keeper.StageSnapshot(t.Context(), &part)
-	if kms.CodeOf(err) != kms.CodeThrottled || w.State().StagedBytes() == 0 {
-		t.Errorf("got %v and %d staged bytes, want throttling that keeps the upload", err, w.State().StagedBytes())
-	}
-
-	part.Drill = false
-	_, err = w.keeper.StageSnapshot(t.Context(), &part)
-	w.must(err)
 }

@@ -12,7 +12,7 @@ import (
 func TestMergeSuspendsAnAccountThatRelease9Disabled(t *testing.T) {
 	account := &kms.AccountRequest{AccountID: st.AliceID}
 	for _, resumedHere := range []bool{false, true} {
-		w := worldAt(t, fsm.NewestLevel)
+		w := newWorld(t)
 		alice := w.node.CreateAccount(st.AliceID)
 		if resumedHere {
 			w.do(kms.OpSuspendAccount, account)

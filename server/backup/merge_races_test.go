@@ -3,6 +3,7 @@ package backup_test
 import (
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -61,7 +62,7 @@ func TestKeyStoreIsNotDeletedUnderAMergedKey(t *testing.T) {
 }
 
 func TestMergeRefusesABackupOfAHigherLevel(t *testing.T) {
-	w := worldAt(t, 2)
+	w := worldAt(t, level.Floor)
 	lost := worldOf(t, w.Fork(t))
 	lost.TakeLevel()
 	key := lost.node.CreateKey(w.Root)

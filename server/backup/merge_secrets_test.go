@@ -105,7 +105,7 @@ func TestSecretInTwoHistories(t *testing.T) {
 		common, there, here string
 		merged, rejoined    string // the readable values afterwards
 		revocations         int
-		fromLevel           uint32
+		fromLevel           uint32 // the lowest level at which the histories may have parted
 	}{
 		{"a", "t u", "o", "a t u o", "a t u o", 0, 4},
 		{"a b", "delete:1", "", "a b", "b", 1, 3},
@@ -131,7 +131,7 @@ func TestSecretInTwoHistories(t *testing.T) {
 		{"a destroy-all", "", "o", "o", "o", 0, 3},
 		{"", "t", "o", "o t o", "o t o", 0, 4},
 	} {
-		for level := c.fromLevel; level <= fsm.NewestLevel; level++ {
+		for _, level := range []uint32{c.fromLevel, fsm.NewestLevel} {
 			t.Run(fmt.Sprintf("%s|%s|%s|level %d", c.common, c.there, c.here, level), func(t *testing.T) {
 				for _, mergesFirst := range []bool{true, false} {
 					w := worldAt(t, level)
@@ -207,7 +207,7 @@ func TestSecretStaysReadableBesideADisabledKey(t *testing.T) {
 }
 
 func TestSecretMadeAnewStaysAwayFromTheNextDirectory(t *testing.T) {
-	for level := uint32(3); level <= fsm.NewestLevel; level++ {
+	for _, level := range []uint32{3, fsm.NewestLevel} {
 		w := worldAt(t, level)
 		previous := w.diverge("", "leaked", "")
 		w.merge(previous)
@@ -239,14 +239,11 @@ func TestEarlierDirectoryGivesNothingBack(t *testing.T) {
 // The data of level 3 has two values under one number, and so has a name that both histories made anew.
 func TestAdviceForAVersionThatBothHistoriesMade(t *testing.T) {
 	for _, c := range []struct {
-		made, merged uint32
-		common       string
-	}{{3, 3, "a"}, {3, 4, "a"}, {4, 4, ""}} {
-		w := worldAt(t, c.made)
+		level  uint32
+		common string
+	}{{3, "a"}, {fsm.NewestLevel, ""}} {
+		w := worldAt(t, c.level)
 		previous := w.diverge(c.common, "t u", "o")
-		if c.merged > c.made {
-			w.TakeLevel()
-		}
 		var ours, theirs int
 		_, err := fmt.Sscanf(w.merge(previous).Added[0].How,
 			"has a different version %d in the backup; read it as version %d", &ours, &theirs)

@@ -152,15 +152,3 @@ func TestLaggingSiblingKeepsNoOutdatedItemOpen(t *testing.T) {
 		}
 	}
 }
-
-func TestCoveredStateBringsNoRootAccessKeyWithoutOpenItems(t *testing.T) {
-	w := worldAt(t, 4)
-	first := w.leaveBehind()
-	second := worldOf(t, first.Fork(t))
-	root := second.node.CreateAccount(st.BobID)
-	key := second.node.CreateKey(root)
-	w.rejoinBoth(first, second, true)
-	if succeeds(w.node.Do(root, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})) {
-		t.Error("the root access key works")
-	}
-}

@@ -121,20 +121,6 @@ func TestMergeOfAKeyThatBothHistoriesRotated(t *testing.T) {
 	}
 }
 
-func TestMergedMaterialNeedsLevel3(t *testing.T) {
-	w := worldAt(t, 2)
-	w.rotate(w.key)
-	previous := w.rollBack()
-	w.rotate(w.key)
-	if _, err := w.tryMerge(previous,
-		ceremony.MergeSnapshotRequest{Yes: true}); kms.CodeOf(err) != kms.CodeLevelNotTaken {
-		t.Error(err)
-	}
-	if revision, _ := w.State().Revision(fsm.KindRestore, fsm.FenceID); revision != 0 {
-		t.Error("a fence was stored at level 2")
-	}
-}
-
 func TestDestroyedKeyComesBackOnlyByName(t *testing.T) {
 	for name, c := range map[string]struct {
 		then func(w *world)

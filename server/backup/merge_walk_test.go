@@ -30,7 +30,7 @@ var notWalked = map[string]string{
 	"an approval is valid in one epoch":         "ApproveRequests",
 	"TestARejectionSurvivesAFailover covers it": "RejectRequests",
 	"TestMergeOfApprovers has all combinations": "EnableApprovals DisableApprovals",
-	"it is a step of a recovery": `StageSnapshot RestoreSnapshot MergeSnapshot RejoinSite Release ReleaseRestored
+	"it is a step of a recovery": `StageSnapshot RestoreSnapshot MergeSnapshot RejoinSite Release
 		AcceptOpenItems DismissOpenItems`,
 }
 
@@ -145,8 +145,9 @@ func (discardedAudit) Close() error             { return nil }
 func newWalkSide(t *testing.T, c *st.Cluster, name, key string) *walkSide {
 	node := c.Node(st.Options{Regions: st.TwoRegions.Regions, Sink: discardedAudit{}})
 	t.Cleanup(node.Catalog.Seal)
-	return &walkSide{world: &world{t: t, Cluster: c, node: node, key: key}, name: name,
-		shares: []kms.SensitiveString{c.KeyShare()}}
+	w := &world{t: t, Cluster: c, node: node, key: key}
+	node.SetFaults(st.Faults{BeforePropose: w.keepRecordsOld})
+	return &walkSide{world: w, name: name, shares: []kms.SensitiveString{c.KeyShare()}}
 }
 
 // lostSide returns the history with the given changes. Scenarios only read it, so consecutive ones share it.
@@ -195,7 +196,7 @@ func (s walkScenario) run(t *testing.T) {
 		read func(*catalog.View) (bool, error)) (uint64, error) {
 		_, err := read(there.node.Catalog.View())
 		return here.State().Index(), err
-	}})
+	}, BeforePropose: here.keepRecordsOld})
 	here.apply(s.missed...)
 	here.Advance(time.Minute)
 	here.beginFailoverEpoch()

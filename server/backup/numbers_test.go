@@ -201,7 +201,7 @@ func TestMergedMaterialIsImportedAgain(t *testing.T) {
 	for _, c := range []struct {
 		level        uint32
 		expiresFirst bool
-	}{{3, false}, {4, false}, {4, true}} {
+	}{{3, false}, {fsm.NewestLevel, false}, {fsm.NewestLevel, true}} {
 		w := worldAt(t, c.level)
 		key := w.importedKey()
 		w.saved = w.save()

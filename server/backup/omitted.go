@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -25,10 +24,10 @@ type omissions struct {
 }
 
 // remindsOfOmitted reports whether the state was recently restored to empty nodes. A rollback begins no log, and its
-// operator has agreed to the losses. Without replicated marks, a merge would not end the reminder on every node.
+// operator has agreed to the losses.
 func remindsOfOmitted(v *fsm.View) bool {
 	restore, _ := v.Restored()
-	return restore.Parts > 0 && restore.Epoch == v.Began() && level.Taken(v, level.BackupMarks) &&
+	return restore.Parts > 0 && restore.Epoch == v.Began() &&
 		v.LogTime()-v.RestoredAt() < omittedReminderTime.Milliseconds()
 }
 

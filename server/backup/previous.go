@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -35,13 +34,9 @@ const (
 )
 
 // fence blocks writes of new key material and secret values until the state is replaced or liftFence is called. It
-// returns a transaction guard that fails once the block has ended. Before the cluster has taken level 3, fence does
-// nothing, and data that is written while the state is being saved ends up in no backup.
+// returns a transaction guard that fails once the block has ended.
 func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
 	v := k.FSM.View()
-	if !level.Taken(v, level.RestoreFence) {
-		return nil, nil
-	}
 	revision := v.NextRevision(fsm.KindRestore, fsm.FenceID)
 	guards := []fsm.Guard{{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision}}
 	_, err := k.write(ctx, "restore.fenced", nil,

@@ -195,7 +195,9 @@ func TestSavedStateHasAnEnd(t *testing.T) {
 
 func (w *world) release() {
 	w.t.Helper()
-	w.do(kms.OpReleaseRestored, &kms.Empty{})
+	if a := w.do(kms.OpRelease, &ceremony.ReleaseRequest{}).(*ceremony.ReleaseAnswer); !a.Released {
+		w.t.Fatalf("got %+v, want a release", a)
+	}
 }
 
 func TestPresentSharesOnAnOlderBackup(t *testing.T) {

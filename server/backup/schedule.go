@@ -106,11 +106,11 @@ type Schedule struct {
 
 // situation holds everything whose change calls for a look at the store.
 type situation struct {
-	history                     archive.Name // with the start of the period
-	may, leads, settled         bool
-	pause                       fsm.Pause
-	level                       uint32
-	seal, marks, upload, merges uint64
+	history             archive.Name // with the start of the period
+	may, leads, settled bool
+	pause               fsm.Pause
+	level               uint32
+	seal, marks, merges uint64
 }
 
 func (s *Schedule) situation(own archive.Name) situation {
@@ -125,7 +125,6 @@ func (s *Schedule) situation(own archive.Name) situation {
 	}
 	at.seal, _ = v.Revision(fsm.KindSealConfig, seal.RecordID)
 	at.marks, _ = v.Revision(fsm.KindRestore, marksID)
-	at.upload, _ = v.Revision(fsm.KindRestore, fsm.BroughtID) // It follows a mergeNotice.
 	return at
 }
 
@@ -162,7 +161,7 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	}
 	if len(ahead) > 0 {
 		known, _ := marksIn(v) // The reminder ends with the merge, not with the next look.
-		if i := slices.IndexFunc(ahead, func(b stored) bool { return !isMerged(v, known, b.manifest) }); i >= 0 {
+		if i := slices.IndexFunc(ahead, func(b stored) bool { return !anyHas(known.Merged, b.manifest) }); i >= 0 {
 			a.Ahead = ahead[i].String()
 		}
 	}

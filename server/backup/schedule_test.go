@@ -48,6 +48,8 @@ func keeper(t *testing.T, name string) *Keeper {
 	state.Apply(&raft.Log{Index: 1, Type: raft.LogCommand, Data: data})
 	k := &Keeper{FSM: state, Catalog: catalog.New(state, "aws", slog.New(slog.DiscardHandler)), ClusterID: func() string { return clusterID }, Name: name, Version: "1"}
 	k.MarksFile = filepath.Join(t.TempDir(), "marks")
+	k.LogNow = func() int64 { return state.View().LogTime() }
+	k.Propose = failToPropose // Each keeper has a state of its own, and all must stay at the same index.
 	if err := k.Catalog.Unseal(t.Context(), barrier); err != nil {
 		t.Fatal(err)
 	}

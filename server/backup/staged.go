@@ -215,9 +215,6 @@ func (s *stagedBackup) approvalNote(now *fsm.View) string {
 }
 
 func notWholeError(cause error) error {
-	if errors.Is(cause, archive.ErrWrapped) {
-		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v.", cause)
-	}
 	if errors.Is(cause, archive.ErrLater) {
 		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v on the nodes.", cause)
 	}

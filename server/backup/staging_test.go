@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -30,7 +29,7 @@ func TestInvalidPartLeavesTheStagedBackup(t *testing.T) {
 }
 
 func TestRevocationsAreNotRepeatedForOneKey(t *testing.T) {
-	w := worldAt(t, fsm.NewestLevel)
+	w := newWorld(t)
 	q := ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: true, Keys: []string{w.key}}
 	_, err := w.tryMerge(w.save(), q)
 	if kms.CodeOf(err) != kms.CodeValidation || !strings.Contains(err.Error(), "for the entire cluster state") {

@@ -99,19 +99,17 @@ func TestRevivedTokensNeedConsent(t *testing.T) {
 }
 
 func TestTokensThatEndedBeforeTheBackupStayEnded(t *testing.T) {
-	for _, level := range []uint32{4, 5} {
+	for _, level := range []uint32{4, fsm.NewestLevel} {
 		w := worldAt(t, level)
 		w.addAppRole()
 		ended := w.logsIn("kept", "")
-		a := w.restoreWith(w.save(), restoreOptions{Revive: true, EndTokens: level == 5}, true)
+		a := w.restoreWith(w.save(), restoreOptions{Revive: true, EndTokens: true}, true) // Level 4 always did.
 		if lists(t, a.Lost, "(1): restart"); !strings.Contains(fmt.Sprint(a.Notes), "All login sessions") {
 			t.Error(a.Notes)
 		}
 		kept := w.logsIn("kept", "")
 		f := w.save()
-		if level == 4 {
-			w.TakeLevel()
-		}
+		w.raiseToFloor()
 		lists(t, w.restoreWith(f, restoreOptions{Revive: true}, true).Lost)
 		w.acceptsOnly(kept, ended)
 	}

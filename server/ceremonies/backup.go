@@ -95,9 +95,6 @@ func checkBackupShares(_ context.Context, s *submission) error {
 // the hash of its manifest, which in turn contains the hash of the backup's state.
 func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	m, err := archive.ManifestOf(q.Proof)
-	if errors.Is(err, archive.ErrWrapped) {
-		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "Nothing was changed: %v.", err)
-	}
 	if errors.Is(err, archive.ErrLater) {
 		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "Nothing was changed: %v on the nodes.", err)
 	}

@@ -3,7 +3,6 @@ package ceremonies
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/fsm/level"
@@ -70,15 +69,8 @@ func (k keyring) Open(aad, sealed []byte) ([]byte, error) {
 	return pin.View().OpenToken(collectPurpose, aad, sealed)
 }
 
-// collectsAlone reports whether this node must collect key shares without calling other nodes. Nodes of release 2 do
-// not understand such calls, so the node collects alone until the cluster takes the level that adds share collection. A
-// cluster without keys has no level yet, so the restriction does not apply to it.
-func (n *Node) collectsAlone() bool {
-	return !n.HasNoKeys() && !level.Taken(n.FSM.View(), level.CollectedShares)
-}
-
 func (n *Node) otherCollectors(ctx context.Context) []string {
-	if n.collectsAlone() || n.MayNeedFailover() {
+	if n.MayNeedFailover() {
 		return nil
 	}
 	return n.OtherMembers(ctx)
@@ -103,10 +95,6 @@ func (n *Node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	if n.MayNeedFailover() && answer.Ticket == "" {
 		answer.Warning = fmt.Sprintf("While there is no leader, all holders must use only the address of %s: --addr %s",
 			n.Config.Name, n.Config.APIAddr)
-	} else if n.collectsAlone() && answer.Ticket == "" {
-		answer.Warning = strings.TrimSpace(fmt.Sprintf("Until the upgrade to level %d is finalized, all holders must "+
-			"use only the address of %s. %s",
-			level.CollectedShares.Level, n.Config.Name, answer.Warning))
 	}
 	return answer, nil
 }

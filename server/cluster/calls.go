@@ -15,8 +15,7 @@ import (
 const (
 	methodStatus = "replica.status" // any node to any node: report whether it has state, and the leader's name
 	methodJoin   = "replica.join"   // any node to leader: admit the caller or update its record
-	// methodFollow is methodJoin for a replica. It is a separate method so that a leader on release 1, which would give
-	// the replica a vote, rejects the call.
+	// methodFollow is methodJoin for a replica.
 	methodFollow        = "replica.follow"
 	methodPoll          = "replica.poll"     // member to leader: report its status and renew its lease
 	methodTerm          = "replica.term"     // leader to voter: report the latest term seen
@@ -53,7 +52,7 @@ type pollRequest struct {
 
 	SiteBound bool          `cbor:"9,keyasint,omitempty"`  // Bound is that of a site, and says nothing of other nodes
 	Lag       time.Duration `cbor:"10,keyasint,omitempty"` // see Node.lag
-	Began     uint64        `cbor:"11,keyasint,omitempty"` // see fsm.View.Began; 0 before release 4
+	Began     uint64        `cbor:"11,keyasint,omitempty"` // see fsm.View.Began
 
 	LowOnSpace bool `cbor:"12,keyasint,omitempty"` // see Member
 }
@@ -62,7 +61,7 @@ type pollAnswer struct {
 	Index   uint64  `cbor:"1,keyasint"` // log index that covers every change acknowledged before the poll arrived
 	Median  int64   `cbor:"2,keyasint"` // the voters' median clock, in ms
 	Verdict verdict `cbor:"3,keyasint"`
-	// Last is the leader's last log index when it received the poll. It is 0 if the leader runs an earlier release.
+	// Last is the leader's last log index when it received the poll.
 	Last uint64 `cbor:"4,keyasint"`
 
 	MissesSite bool `cbor:"5,keyasint,omitempty"` // see Node.MissesSite
@@ -213,11 +212,16 @@ func atLeader[Q, A any](ctx context.Context, n *Node, method string, q Q, local 
 // changeAtLeader is like atLeader, but for a change requested by an operator. If the leader is lost or does not
 // respond, the error is KindOutcomeUnknown: the leader may have begun the change, which the next leader then completes.
 func changeAtLeader[Q, A any](ctx context.Context, n *Node, method string, q Q,
-	local func(context.Context, Q) (A, error)) (A, error) {
+	local func(context.Context, Q) (A, error)) (a A, err error) {
+	if method != methodLevels && method != methodLead { // Those are the ways to reach the floor.
+		if err := n.awaitFloor(ctx); err != nil {
+			return a, err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)
 	defer cancel()
 	changes, led := n.raft.LeaderChanges(), n.raft.LeaderName() != ""
-	a, err := atLeader(ctx, n, method, q, local)
+	a, err = atLeader(ctx, n, method, q, local)
 	if err != nil && rpc.Retryable(err) && (led || n.raft.LeaderChanges() != changes) {
 		err = rpc.Errorf(rpc.KindOutcomeUnknown,
 			"the change may or may not have started, and it is safe to repeat: %v", err)

@@ -150,12 +150,6 @@ func checkSurvivors(q *FailoverRequest, all, survivors []surveyReport) error {
 		return rpc.Errorf(rpc.KindRefused, "no node of %s can take over; %s. These nodes respond: %s",
 			sitename.Or(q.Site, "the cluster"), advice, cmp.Or(strings.Join(sortedUnique(found), ", "), "none of them"))
 	}
-	for _, r := range survivors {
-		if q.Site == "" && !r.KeepsVotes {
-			return rpc.Errorf(rpc.KindRefused, "node %s runs a release that cannot fail over without a site. Nothing "+
-				"was changed; restart that node with this release, and run the command again", r.Name)
-		}
-	}
 	for _, name := range q.Survivors {
 		if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Name == name }) {
 			return rpc.Errorf(rpc.KindRefused, "node %s no longer responds, so the failover would exclude it from "+

@@ -27,13 +27,8 @@ func (n *Node) watchTime(g *leadership) {
 	}
 	// While writes are blocked, nobody can cancel a deletion. This time must therefore not count toward waiting
 	// periods.
-	if n.checkCanPropose() != nil || n.digestSplit.Load() {
+	if n.checkCanPropose() != nil || n.digestSplit.Load() || v.Level() < level.Floor {
 		g.measured = nil
-		g.notingTime.Store(false)
-		return
-	}
-	if !level.Taken(v, level.SeenTime) {
-		g.clockStart = n.votersMedianTime(g)
 		g.notingTime.Store(false)
 		return
 	}

@@ -40,6 +40,7 @@ type Identity struct {
 	stateIsRecent atomic.Pointer[func() bool] // reports whether this node's state is recent; nil before Open
 	addrHint      atomic.Pointer[func(name string) (addr string, ok bool)]
 	greetedFrom   sync.Map // by name: the peer address that a node announced while this node's state was stale
+	oldPeers      sync.Map // oldPeer by name
 
 	keyHash      atomic.Pointer[[32]byte] // key hash of the certificate that this node presents
 	needsRecheck atomic.Bool              // set when Check admitted a peer because this node's state was stale
@@ -76,16 +77,17 @@ func (i *Identity) Hello() transport.Hello {
 	return transport.Hello{
 		FeatureLevel: i.cfg.Level, ClusterID: i.cfg.Dir.ClusterID(), NodeID: i.cfg.Dir.NodeID(), Name: i.cfg.Name,
 		APIAddr: i.cfg.APIAddr, PeerAddr: i.cfg.PeerAddr, Version: i.cfg.Version, Epoch: latest,
+		Release: level.ThisRelease,
 	}
 }
 
 // Ready reports whether the node is ready to handle calls from its peers. A node that is not ready would answer that
-// the methods are unknown, and its peers would mistake it for an earlier release.
+// the methods are unknown, and its peers would not try again.
 func (i *Identity) Ready() bool { return i.stateIsRecent.Load() != nil }
 
 // Check decides whether to accept a peer. It always refuses a peer that belongs to another cluster, or whose release is
-// too old for the cluster's format level. It also refuses a peer if the cluster was restored or recovered without this
-// node.
+// too old for this one or for the cluster's format level. It also refuses a peer if the cluster was restored or
+// recovered without this node.
 //
 // If this node's state is recent, Check also applies the membership records (see membership.CheckPeer). It skips them
 // if the state is stale: the peer may have been allowed since, and may be the only node that can deliver that update.
@@ -103,6 +105,9 @@ func (i *Identity) Check(p transport.Peer) error {
 	if p.NodeID == i.cfg.Dir.NodeID() {
 		return rpc.Errorf(rpc.KindRefused,
 			"node %s has the node ID of node %s: a data directory was copied", p.Name, i.cfg.Name)
+	}
+	if err := i.checkPeerRelease(p); err != nil {
+		return err
 	}
 	if err := i.checkPeerLevel(p.Name, p.Version, p.FeatureLevel); err != nil {
 		return err
@@ -188,12 +193,8 @@ func (i *Identity) listHash() string {
 
 // record returns the membership record that this node should have.
 func (i *Identity) record() membership.Node {
-	site := ""
-	if level.Taken(i.cfg.FSM.View(), level.Sites) {
-		site = i.cfg.Site
-	}
 	return membership.Node{
-		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.keyHash.Load()[:], Site: site,
+		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.keyHash.Load()[:], Site: i.cfg.Site,
 		APIAddr: i.cfg.APIAddr, PeerAddr: i.cfg.PeerAddr, Version: i.cfg.Version, FeatureLevel: i.cfg.Level, Replica: i.cfg.Replica,
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/server/cluster/lease"
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
@@ -151,11 +152,16 @@ func (n *Node) becomeReady(g *leadership) {
 			if err == nil && n.stillLeads(g) {
 				n.log.Info("this node is now the leader", "term", g.term)
 				g.clockStart = cmp.Or(n.LogNow(), n.votersMedianTime(g)) // A new cluster has no log time yet.
+				if n.fsm.View().Level() < fsm.ClockLevel {
+					// An idle cluster of that level wrote nothing, so the time since its last entry is no outage.
+					g.clockStart = n.votersMedianTime(g)
+				}
 				n.leadership.Store(g)
 				if !n.stillLeads(g) || g.ctx.Err() != nil {
 					n.leadership.CompareAndSwap(g, nil)
 				}
 				n.emitElected(g)
+				n.maybeRaiseLevel(g) // Below the floor, every change waits for this.
 				return
 			}
 		}

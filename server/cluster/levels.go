@@ -14,8 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// RPC methods for format levels. A node of the first release responds that the method is unknown, which is enough to
-// identify its release.
+// RPC methods for format levels.
 const (
 	methodLevel  = "replica.level"  // leader to member: report the highest supported level
 	methodLevels = "replica.levels" // member to leader: report the upgrade status, or move to the next level
@@ -44,8 +43,7 @@ type Levels struct {
 }
 
 // levelHold is the record that says whether an operator has stopped the cluster from moving to the next format level.
-// That must be possible at the first level, so the record reuses KindNode, which the first release knows. The first
-// release ignores the record, because its schema is unknown and its id is not a node name.
+// It is of KindNode, and its id is not a node name.
 type levelHold struct {
 	Schema uint8 `cbor:"0,keyasint"` // always levelHoldSchema
 	Held   bool  `cbor:"20,keyasint"`
@@ -77,6 +75,10 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 		return s
 	}
 	s.Next = level.Next(s.Level)
+	if s.Level < level.Floor {
+		s.Reason = "a leader of this release takes it at once"
+		return s
+	}
 	var why []string
 	since := int64(0)
 	for _, m := range n.raft.Servers() {
@@ -219,7 +221,7 @@ func errLevelBlocked(taken uint32, why string) *rpc.Error {
 // before the cluster is initialized. Once there is a leader, the members have Timing.Contact to report their levels.
 //
 // SettleLevel fails if there is no leader. If it succeeded instead, a leader might be elected a moment later, and the
-// cluster would be initialized at the first level.
+// cluster would be initialized below the newest level.
 func (n *Node) SettleLevel(ctx context.Context) error {
 	var reached uint32
 	for end, led := n.clock.Boot()+n.timing.Propose, false; ; {
@@ -273,7 +275,8 @@ func (n *Node) maybeRaiseLevel(g *leadership) {
 	}
 	s := n.levelsSeen(g)
 	fresh := v.Count(fsm.KindSealConfig) == 0
-	if len(s.Waiting) > 0 || s.Held || !fresh && !n.Due(s.Due) || !g.raisingLevel.CompareAndSwap(false, true) {
+	isDue := s.Level < level.Floor || (len(s.Waiting) == 0 && !s.Held && (fresh || n.Due(s.Due)))
+	if !isDue || !g.raisingLevel.CompareAndSwap(false, true) {
 		return
 	}
 	n.tasks.Go(func() {
@@ -293,6 +296,9 @@ func (n *Node) maybeRaiseLevel(g *leadership) {
 // level. If the level is on hold, takeLevel proceeds only if an operator asked. No node can join or return with an
 // earlier release in the meantime.
 func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
+	if n.fsm.View().Level() < level.Floor {
+		return n.raiseToFloor(ctx)
+	}
 	if err := g.joinSem.Acquire(ctx, maxConcurrentJoins); err != nil {
 		return n.contextError(rpc.KindNoQuorum, "nodes are joining; try again")
 	}
@@ -307,8 +313,11 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 	if why := n.checkMemberLevels(ctx, v, next); why != "" {
 		return errLevelBlocked(v.Level(), why)
 	}
-	taken := Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)}
-	outcome, err := n.propose(ctx, n.levelTxn(v, next), taken)
+	return n.proposeLevel(ctx, n.levelTxn(v, next), next)
+}
+
+func (n *Node) proposeLevel(ctx context.Context, t *fsm.Txn, next uint32) error {
+	outcome, err := n.propose(ctx, t, Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)})
 	switch {
 	case err != nil:
 		return err
@@ -323,9 +332,9 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 // levelTxn returns a transaction that moves to the given format level, provided that the members and the level hold are
 // unchanged since v.
 func (n *Node) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
-	t := &fsm.Txn{Event: "level.taken", Based: n.LogNow(),
-		Guards: []fsm.Guard{{Kind: fsm.KindLevel, ID: fsm.LevelID(next)}},
-		Writes: []fsm.Write{{Kind: fsm.KindLevel, ID: fsm.LevelID(next), Revision: v.NextRevision(fsm.KindLevel, fsm.LevelID(next)), Body: []byte{0}}}}
+	t := &fsm.Txn{Event: "level.taken", Based: n.LogNow()}
+	rand.Read(t.ID[:])
+	addLevel(t, v, next)
 	ids := []fsm.ID{levelHoldID}
 	for _, m := range n.raft.Servers() {
 		ids = append(ids, fsm.ID(m.Address))
@@ -337,8 +346,14 @@ func (n *Node) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
 		}
 		t.Guards = append(t.Guards, fsm.Guard{Kind: fsm.KindNode, ID: id, Revision: revision})
 	}
-	rand.Read(t.ID[:])
 	return t
+}
+
+func addLevel(t *fsm.Txn, v *fsm.View, number uint32) {
+	id := fsm.LevelID(number)
+	t.Guards = append(t.Guards, fsm.Guard{Kind: fsm.KindLevel, ID: id})
+	t.Writes = append(t.Writes,
+		fsm.Write{Kind: fsm.KindLevel, ID: id, Revision: v.NextRevision(fsm.KindLevel, id), Body: []byte{0}})
 }
 
 // checkPeerLevel refuses a node whose release does not support the format level that the cluster has reached or is
@@ -371,7 +386,7 @@ func (n *Node) checkMemberLevels(ctx context.Context, v *fsm.View, next uint32) 
 			answer, err := rpc.Call[levelAnswer](ctx, n.transport, name, methodLevel, empty{})
 			n, _, _ := membership.Find(v, name)
 			switch {
-			case rpc.UnknownMethod(err) || err == nil && answer.Level < next:
+			case err == nil && answer.Level < next:
 				why[i] = fmt.Sprintf("%s runs %s", name, level.Release(n.Version, answer.Level))
 			case err != nil || answer.NodeID != string(m.ID):
 				why[i] = name + " is not responding"

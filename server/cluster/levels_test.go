@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -49,13 +48,13 @@ func TestLevelIsNotSettledWithoutALeader(t *testing.T) {
 	})
 }
 
-// startMixedCluster starts an initialized cluster in which one follower runs the first release.
+// startMixedCluster starts an initialized cluster in which one follower runs release 9.
 func startMixedCluster(t *testing.T) (c *testCluster, old *testNode) {
 	t.Helper()
 	c = newCluster(t, names(3)...)
 	old = c.nodes["node3"]
 	// Long timeouts keep this node from leading.
-	old.level, old.timing.HeartbeatTimeout, old.timing.ElectionTimeout = fsm.FirstLevel, 2*time.Second, 2*time.Second
+	old.level, old.timing.HeartbeatTimeout, old.timing.ElectionTimeout = level.Floor, 2*time.Second, 2*time.Second
 	c.start()
 	leader := c.settled()
 	txn := leader.txn("", []byte{0})
@@ -89,18 +88,13 @@ func TestLevelWaitsForOldNodes(t *testing.T) {
 		f := c.follower()
 		c.pass(1000 * time.Hour)
 		c.settled()
-		early := f.r.levelTxn(f.opened.f.View(), fsm.FirstLevel+1) // a record of a kind that node3 does not know
-		if _, err := f.r.Propose(t.Context(), early); kms.CodeOf(err) != kms.CodeLevelNotTaken ||
-			!strings.Contains(err.Error(), "node3 runs release 1 (test)") || c.taken() {
-			t.Errorf("a record of the next level: %v", err)
-		}
 		_, err := f.r.TakeLevel(t.Context())
-		if rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node3 runs release 1 (test)") {
+		if rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node3 runs release 6 (test)") {
 			t.Errorf("taking the level: %v", err)
 		}
 		s := f.r.Levels(t.Context())
-		if s.Level != fsm.FirstLevel || s.Next != fsm.FirstLevel+1 || len(s.Waiting) != 1 || s.Waiting[0] != old.name ||
-			s.Due != 0 || s.Reason != "node3 runs release 1 (test)" {
+		if s.Level != level.Floor || s.Next != level.Newest || len(s.Waiting) != 1 || s.Waiting[0] != old.name ||
+			s.Due != 0 || s.Reason != "node3 runs release 6 (test)" {
 			t.Errorf("%+v", s)
 		}
 		// Even a leader with outdated information does not raise the level, because it asks every member first.
@@ -150,7 +144,7 @@ func TestHeldLevel(t *testing.T) {
 			t.Errorf("it was taken by itself: %v", err)
 		}
 		// A transaction that was planned before the level was held must fail.
-		if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), Event{}); err != nil ||
+		if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, level.Newest), Event{}); err != nil ||
 			out.Status == fsm.Applied {
 			t.Errorf("it was taken although it is held: %+v, %v", out, err)
 		}
@@ -187,9 +181,9 @@ func TestOldReleasesAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		old.stop()
-		old.level = fsm.FirstLevel
+		old.level = level.Floor
 		old.start()
-		why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read this cluster's data: "+
+		why := fmt.Sprintf("node node3 runs release 6 (test), which cannot read this cluster's data: "+
 			"install release %d or later there; node", fsm.NewestLevel)
 		c.until("the node that went back says why it is refused", func() bool {
 			return strings.Contains(old.r.Status().Reason, why)

@@ -23,7 +23,7 @@ type Member struct {
 	Away         bool   `cbor:"17,keyasint,omitempty"` // has a site, and misses the leader's heartbeats
 	Unreachable  bool   `cbor:"18,keyasint,omitempty"` // has not responded to the leader for maxSilence
 
-	// LeaseLeft is how long it can serve without contact. It is nil unless a leader of release 9 or later reported it.
+	// LeaseLeft is how long it can serve without contact. It is nil unless a leader reported it.
 	LeaseLeft *time.Duration `cbor:"19,keyasint,omitempty"`
 
 	LowOnSpace bool `cbor:"20,keyasint,omitempty"` // its Trouble is a lack of disk space

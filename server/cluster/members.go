@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
@@ -190,16 +189,6 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if placed := n.countedNames(); !placed[next.Name] && len(placed) >= MaxMembers {
 		return membership.Node{}, n.errFull(next.Name, placed)
 	}
-	if next.Replica && !level.Taken(v, level.Replicas) { // A leader of release 1 would give the replica a vote.
-		if old.NodeID == "" || old.Removed {
-			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
-				"replicas need level %d of the data format; 'lockstep operator level' shows what "+
-					"blocks the upgrade", level.Replicas.Level)
-		}
-		// Let an existing member keep its role until the cluster takes the level. Refusing it would block the level,
-		// which the cluster takes only after the member has recorded its new release.
-		next.Replica = false
-	}
 	if old.NodeID != "" && old.NodeID != next.NodeID {
 		if !old.Removed && n.inContact(g, old.NodeID) {
 			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
@@ -210,9 +199,6 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	}
 	next.Retired, next.Demoted = old.Retired, old.Demoted
 	next.Former = old.FormerAfterJoin(v, next.NodeID)
-	if !level.Taken(v, level.Sites) {
-		next.Site = ""
-	}
 	// A changed setting overrules a switchover. A node that was removed may have missed the switch back.
 	if next.Replica == old.Replica && (!old.Removed || old.Vote == membership.VoteTaken) {
 		next.Vote = old.Vote

@@ -47,7 +47,7 @@ func (n *Node) Reach() (all []Reach) {
 	for _, p := range *known {
 		// A member that has just started has connected to this node, but may not have been probed again yet.
 		outdated := p.Failure != "" && n.transport.ConnectedSince(p.Name).After(p.failingSince)
-		if outdated || p.at.Sub(p.failingSince) < n.timing.Contact {
+		if outdated || n.id.isOldPeer(p.Name) || p.at.Sub(p.failingSince) < n.timing.Contact {
 			p.Reach = Reach{Name: p.Name}
 		}
 		all = append(all, p.Reach)

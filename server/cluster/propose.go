@@ -16,8 +16,7 @@ import (
 
 // Propose replicates t and returns its outcome once the result is visible on this node. It looks for a leader for up to
 // Timing.Propose. Once an attempt may have reached the log, it waits up to Timing.Propose again for the outcome. The
-// error is an *rpc.Error, or a *kms.Error if t needs a format level that the cluster has not taken. The
-// transaction is audited through Config.RecordChange.
+// error is an *rpc.Error. The transaction is audited through Config.RecordChange.
 func (n *Node) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
 	return n.recordAndReplicate(ctx, t, Event{}, false)
 }
@@ -64,6 +63,11 @@ func (n *Node) reconfigure(ctx context.Context, event string, s raft.Server, cha
 }
 
 func (n *Node) replicate(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome, error) {
+	if !t.TakesLevel() {
+		if err := n.awaitFloor(ctx); err != nil {
+			return fsm.Outcome{}, err
+		}
+	}
 	began := n.fsm.View().Began()
 	outcome, err := n.proposer.Propose(ctx, t, inner)
 	if err != nil {

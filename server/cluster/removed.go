@@ -124,8 +124,8 @@ func (n *Node) sendRemovalNotice(ctx context.Context, h leaseHolder) bool {
 	for began := time.Now(); ; {
 		answer, err := rpc.Call[openedAnswer](ctx, n.transport, h.name, methodRemovalNotice,
 			removalNotice{NodeID: h.id})
-		if err == nil || rpc.UnknownMethod(err) {
-			return err == nil && answer.NodeID == h.id
+		if err == nil {
+			return answer.NodeID == h.id
 		}
 		if h.leftBehind && rpc.KindOf(err) == rpc.KindQuarantined { // The node has seen the epoch in this node's hello.
 			return true

@@ -3,11 +3,9 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -61,26 +59,9 @@ func (n *Node) writeOffer(ctx context.Context, key []byte) error {
 		if err := membership.CheckKeyNotRemoved(v, n.name, key); err != nil {
 			return err
 		}
-		if err := checkOffersSupported(v); err != nil {
-			return err
-		}
 		outcome, err := n.propose(ctx, membership.Offer(v, n.name, key, n.LogNow()), Event{Member: n.name})
 		if err != nil || outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
 			return err
 		}
 	}
-}
-
-// checkOffersSupported returns an error while any member runs release 1, which accepts only a node's current key.
-func checkOffersSupported(v *fsm.View) error {
-	var names []string
-	for _, n := range level.Behind(v, 2) {
-		names = append(names, n.String())
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return rpc.Errorf(rpc.KindRefused, "%s, which would reject this node's new TLS key. Upgrade or remove each "+
-		"listed node. A renewed certificate that keeps the current key takes effect immediately",
-		strings.Join(names, ", "))
 }

@@ -3,13 +3,9 @@ package cluster
 import (
 	"context"
 	"crypto/sha256"
-	"strings"
 	"sync"
 	"testing"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
@@ -96,29 +92,6 @@ func TestStoppedBeforeRenewal(t *testing.T) {
 		leader.start()
 		c.settled()
 	})
-}
-
-// Release 1 checks only the current key, so no new key is offered while a member runs that release.
-func TestOfferBesideRelease1(t *testing.T) {
-	state := fsm.New(fsm.Options{})
-	write := func(index uint64, featureLevel uint32) error {
-		v := state.View()
-		_, revision, _ := membership.Find(v, "node2")
-		n := membership.Node{Schema: 1, Name: "node2", NodeID: "2", Version: "1.0", FeatureLevel: featureLevel}
-		data, err := fsm.EncodeBatch(int64(index),
-			[]fsm.Txn{*membership.Replace(v, n, revision, "node.changed", v.LogTime())})
-		if err != nil {
-			t.Fatal(err)
-		}
-		state.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: data})
-		return checkOffersSupported(state.View())
-	}
-	if err := write(1, 1); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node2 runs release 1") {
-		t.Error(err)
-	}
-	if err := write(2, 2); err != nil {
-		t.Error(err)
-	}
 }
 
 // A member may have polled the leader just before the offer, so the new certificate is not used until the contact time

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
@@ -52,33 +53,6 @@ func TestReplicaServesWithoutAVote(t *testing.T) {
 				return memberOf(t, c.leader(), n.name).Voter != replica
 			})
 		}
-	})
-}
-
-// Below the required format level, no record marks a node as a replica. A member that is configured as a replica does
-// not block the level.
-func TestReplicasWaitForTheirLevel(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
-		c, old := startMixedCluster(t)
-		late := c.add("node4")
-		late.replica, late.peers = true, old.peers
-		if _, err := c.leader().r.Allow(t.Context(), late.name); err != nil {
-			t.Fatal(err)
-		}
-		late.start()
-		c.until("it is told why it waits", func() bool {
-			why := late.r.joinStatus.Load()
-			return why != nil && strings.Contains(*why, "replicas need level 2")
-		})
-		old.stop()
-		old.level, old.replica = 0, true
-		old.start()
-		c.until("the level is taken", func() bool {
-			_, err := c.leader().r.TakeLevel(t.Context())
-			return err == nil
-		})
-		c.waitPromotable(late)
-		c.until("neither votes", func() bool { return len(c.leader().r.raft.Voters()) == 2 })
 	})
 }
 
@@ -145,7 +119,7 @@ func TestClusterHasALimit(t *testing.T) {
 			}
 		}
 		wantKind(t, r.addToRaft(t.Context(), r.leadership.Load(), absent(2000)), rpc.KindRefused)
-		if _, err := fsm.EncodeTxn(r.levelTxn(r.fsm.View(), fsm.FirstLevel+1)); err != nil {
+		if _, err := fsm.EncodeTxn(r.levelTxn(r.fsm.View(), level.Newest)); err != nil {
 			t.Errorf("a full cluster cannot take a level: %v", err)
 		}
 	})

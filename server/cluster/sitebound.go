@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 )
 
@@ -44,7 +43,7 @@ func (n *Node) KeepLeaseBound(ctx context.Context, next time.Duration) error {
 	for _, r := range n.memberCache.All(v) {
 		needed = needed || r.Removed || len(r.Retired) > 0 // See membership.BoundAtRestore.
 	}
-	if !needed || !level.Taken(v, level.Sites) {
+	if !needed {
 		return nil
 	}
 	_, err := n.changeSites(ctx, membership.OutlastRestore(v, longest, n.LogNow()))

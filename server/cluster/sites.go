@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// These RPC methods need level.Sites.
+// These are the RPC methods for sites.
 const (
 	methodSites        = "site.list"       // member to leader: Sites
 	methodSiteBound    = "site.bound"      // member to leader: SetSiteBound
@@ -120,10 +119,10 @@ func (n *Node) AwaitsRejoin() (site string, awaits bool) {
 	return slices.Max(sites), true
 }
 
-// SettleSites gives the nodes of a new cluster a moment to record their sites, which they can do only after
-// SettleLevel. A node that is down or has no site must not keep the cluster from being initialized.
+// SettleSites gives the nodes of a new cluster a moment to record their sites. A node that is down or has no site must
+// not keep the cluster from being initialized.
 func (n *Node) SettleSites(ctx context.Context) {
-	if n.id.cfg.Site == "" || !level.Taken(n.fsm.View(), level.Sites) {
+	if n.id.cfg.Site == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Contact)
@@ -321,12 +320,12 @@ func checkSite(v *fsm.View, site string) error {
 	case site == "" && len(known) > 0:
 		return rpc.Errorf(rpc.KindRefused, "this cluster has named sites (%s); specify the site that has survived: "+
 			"'lockstep operator site failover SITE --unseal'", strings.Join(sortedUnique(known), ", "))
-	case site == "" && !level.Taken(v, level.Sites):
+	case site == "" && v.Level() < fsm.FailoverLevel:
 		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d of the data format, and this cluster has not "+
-			"finalized that upgrade; see 'lockstep operator recover --help'", level.Sites.Level)
+			"finalized that upgrade; see 'lockstep operator recover --help'", fsm.FailoverLevel)
 	case site == "":
 	case len(known) == 0:
-		return rpc.Errorf(rpc.KindNotFound, "no node has a site: sites require cluster level 3 and the 'site' "+
+		return rpc.Errorf(rpc.KindNotFound, "no node has a site: sites require the 'site' "+
 			"setting on each node. To fail over without sites, use 'lockstep operator failover --unseal'")
 	case !slices.Contains(known, site):
 		return rpc.Errorf(rpc.KindNotFound, "there is no site called %s; the sites are %s", site,

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
@@ -29,9 +28,6 @@ func withTwoSites(t *testing.T, f func(c *simCluster)) {
 		c.run()
 		c.until("all nodes have their sites", func() bool {
 			leader := c.leader()
-			if !level.Taken(leader.opened.f.View(), level.Sites) {
-				_, _ = leader.r.TakeLevel(c.t.Context())
-			}
 			s := leader.r.SitesSeen().Sites
 			return len(s) == 2 && s[0].Up == 3 && s[1].Up == 3
 		})

@@ -28,6 +28,7 @@ type Status struct {
 	DiskTrouble string // why the log cannot be written, or ""
 	Split       bool   // the nodes' states differ, and no state has a majority
 
+	BelowFloor   bool // the cluster is below level.Floor, so this node accepts no changes
 	FilesMissing bool // the next start would not find the files that the node is writing
 	Stalled      bool // the node leads, and its uncommitted entries make no progress
 
@@ -52,6 +53,7 @@ func (n *Node) Status() Status {
 	s.ClockOffset, _ = n.clockOffset()
 	s.Lease = n.lease.Left()
 	s.FilesMissing, s.Stalled = n.raft.FilesMissing(), n.stalled.Load()
+	s.BelowFloor = n.isBelowFloor()
 	if sent := n.confirmedAt.Load(); sent != 0 {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}
@@ -69,7 +71,8 @@ func (n *Node) Status() Status {
 	}
 	s.Advice = n.advice(s)
 	s.Reason = n.statusReason(s)
-	s.CanWrite = s.Member && s.LeaderName != "" && s.Quarantined == "" && s.DiskTrouble == "" && !s.Split
+	s.CanWrite = s.Member && s.LeaderName != "" && s.Quarantined == "" && s.DiskTrouble == "" && !s.Split &&
+		!s.BelowFloor
 	return s
 }
 
@@ -125,6 +128,8 @@ func (n *Node) statusReason(s Status) string {
 		return "this node has not joined a cluster yet"
 	case s.LeaderName == "":
 		return "no leader is known"
+	case s.BelowFloor:
+		return belowFloorReason
 	case s.ClockOffset.Abs() > clockTolerance:
 		return "this node's clock differs from the other nodes' clocks by " + s.ClockOffset.Round(time.Second).String()
 	}

@@ -35,7 +35,7 @@ type surveyReport struct {
 	CompleteAt int64  `cbor:"13,keyasint"`
 	SealConfig []byte `cbor:"14,keyasint"` // the body of the seal configuration; only members are sent it
 	Replaying  bool   `cbor:"15,keyasint"` // it is still reading its log, and has to be asked again
-	// KeepsVotes is false up to release 4, which cannot take part in a failover of the unnamed site.
+	// KeepsVotes is always true. Release 9 refuses a failover of the unnamed site without it.
 	KeepsVotes bool `cbor:"16,keyasint,omitempty"`
 
 	rejection string // why the node does not talk to this one, or ""; set by the caller

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// These RPC methods let operators change votes and leadership. Leaders of the first release do not support them.
+// These RPC methods let operators change votes and leadership.
 const (
 	methodVote = "replica.vote" // member to leader: promote or demote a node
 	methodLead = "replica.lead" // member to leader: transfer leadership

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -22,25 +21,17 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 // AwaitPresent is like AwaitAll, but skips nodes that are silent, absent or unable to write their log, and so promises
 // nothing. It reports whether all nodes were covered, and names those that may still serve without the change.
 func (n *Node) AwaitPresent(ctx context.Context, index uint64) (unconfirmed []string, all bool) {
-	whom := n.presentMembers
-	leader, known := n.memberCache.All(n.fsm.View())[n.raft.LeaderName()]
-	if known && leader.FeatureLevel < level.Sites.Level { // Its release lacks methodAwaitPresent.
-		whom = n.allMembers
-	}
-	awaiting, err := whom.await(ctx, index)
+	awaiting, err := n.presentMembers.await(ctx, index)
 	if err != nil {
 		awaiting = n.allAwaited(index)
 	}
 	for _, name := range awaiting {
-		if name != skippedMark {
-			unconfirmed = append(unconfirmed, strings.TrimPrefix(name, skippedMark))
-		}
+		unconfirmed = append(unconfirmed, strings.TrimPrefix(name, skippedMark))
 	}
 	return sortedUnique(unconfirmed), err == nil && len(awaiting) == 0
 }
 
-// skippedMark precedes the name of a skipped node in a response to methodAwaitPresent. Releases 3 and 4 send the mark
-// without a name.
+// skippedMark precedes the name of a skipped node in a response to methodAwaitPresent.
 const skippedMark = "*"
 
 // waitOutcome says how the wait for one node ended.

@@ -23,7 +23,6 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/logs"
-	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/keystore"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -86,7 +85,7 @@ func (c *Node) Validate() error {
 	switch size := c.Limits.MaxPlaintextBytes; {
 	case size != 0 && size < 4096 || size > kms.MaxPlaintext:
 		bad("limits: max_plaintext_bytes must be from 4096 to %d", kms.MaxPlaintext)
-	case size > gate.MaxPlaintextOfLevel5 && size > c.Limits.DefaultPayload():
+	case size > 64<<10 && size > c.Limits.DefaultPayload(): // Smaller sizes have always been accepted.
 		bad("limits: max_plaintext_bytes needs a larger request size: set max_body_bytes to %d or more", 2*size)
 	}
 	if c.Limits.RequestsPerSecond < 0 || c.Limits.RequestsBurst < 0 {

@@ -33,8 +33,6 @@ type Budget struct {
 	Hard  int64 `cbor:"3,keyasint"` // the runtime's share of the memory and swap at which the node is killed
 	Empty bool  `cbor:"4,keyasint"` // The node has no state to compare a backup with.
 	Busy  bool  `cbor:"5,keyasint"` // The node uses more than its state explains.
-
-	Older bool `cbor:"-"` // The node runs a release before 7, which holds a backup twice to restore it.
 }
 
 // Measure returns the budget of a node with the given state. It runs a garbage collection.
@@ -93,9 +91,6 @@ func (b Budget) overhead(backup fsm.Size) int64 {
 // The node may be short of memory meanwhile.
 func (b Budget) LimitToRestore(backup fsm.Size) int64 {
 	besides := b.Used + b.overhead(backup) + min(backup.Bytes/2, logCache)
-	if b.Older {
-		return limitFor(besides+2*backup.Bytes, b.Hard/runtimePercent*100)
-	}
 	return limitFor(besides+rounded(backup.Bytes), b.Hard)
 }
 

@@ -36,8 +36,8 @@ var siteMetrics = []metricDef{
 			"that returned after a failover or recovery.",
 		number(func(s *State) int { return s.OpenItems })),
 	gauge("uncompared_states",
-		"Number of possibly incomplete merges in the last 30 days. Until an upgrade is finalized, the cluster may "+
-			"be unable to record which changes a rejoin skipped.",
+		"Number of possibly incomplete merges in the last 30 days. Below level 5, the cluster did not "+
+			"record which changes a rejoin skipped.",
 		number(func(s *State) int { return s.Uncompared })),
 	siteGauge("members", "Members at a site", func(s kms.Site) int { return len(s.Nodes) }),
 	siteGauge("members_healthy", "Healthy members at a site", func(s kms.Site) int { return s.Up }),

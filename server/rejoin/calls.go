@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// These are the only calls that a node answers once it was left behind. They need level.Rejoins.
+// These are the only calls that a node answers once it was left behind.
 const (
 	methodList     = "rejoin.list"      // describe its former states
 	methodRead     = "rejoin.read"      // send a part of one, in the format of a backup

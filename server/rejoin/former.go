@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -186,14 +185,13 @@ func findFormer(v *fsm.View, id string) (name string, f membership.Former) {
 // NoteMerged records that an operator has merged a whole backup, if that was made of a former state.
 func (n *Node) NoteMerged(ctx context.Context, m *archive.Manifest) error {
 	name, f := findFormer(n.FSM.View(), m.Node)
-	compared := level.Taken(n.FSM.View(), level.OpenItems)
-	covered := f.Merged.Index > m.Index || f.Merged.Index == m.Index && f.Compared == compared
+	covered := f.Merged.Index > m.Index || (f.Merged.Index == m.Index && f.Compared)
 	if name == "" || f.Settled != 0 && covered {
 		return nil
 	}
 	f = f.MergedInto(n.FSM.View(), membership.Reach{Epoch: m.Epoch, Index: m.Index})
 	f.Settled = n.Cluster.Clock()
-	f.Compared = compared
+	f.Compared = true
 	return n.Cluster.AmendRecord(ctx, name, eventSettled, func(record *membership.Node) { record.NoteFormer(f) })
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/cluster"
@@ -37,7 +36,6 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 
 func (r *run) mergeViews(ctx context.Context, a *ceremony.RejoinSiteAnswer, commit bool) ([]outcome, error) {
 	v := r.FSM.View()
-	recording := level.Taken(v, level.OpenItems)
 	var all []outcome
 	for i := 0; i < len(r.states); i++ { // A merge may find further states.
 		s := r.states[i]
@@ -50,7 +48,7 @@ func (r *run) mergeViews(ctx context.Context, a *ceremony.RejoinSiteAnswer, comm
 			continue
 		case s.offer == nil:
 			o = outcome{stays: true, problem: s.whyUnread()}
-		case len(s.offer.SealConfig) == 0 || isComplete(v, s.record) && s.record.Merged == s.reach():
+		case len(s.offer.SealConfig) == 0 || (isComplete(s.record) && s.record.Merged == s.reach()):
 		case s.view == nil && s.unread == nil:
 			o = outcome{record: s.unmerged(), stays: !spare,
 				problem: "needs its own set of key shares, because one site was rekeyed: run this again with those " +
@@ -82,7 +80,7 @@ func (r *run) mergeViews(ctx context.Context, a *ceremony.RejoinSiteAnswer, comm
 			if s.uncompared {
 				o.record.Settled = s.record.Settled // The date of its removal was announced.
 			}
-			o.record.Compared = recording && !o.record.GivenUp
+			o.record.Compared = !o.record.GivenUp
 		}
 		o.spare = spare
 		all = append(all, o)
@@ -100,10 +98,8 @@ func (s *state) unmerged() membership.Former {
 
 func isMergedWhole(f membership.Former) bool { return f.Settled != 0 && !f.GivenUp }
 
-// isComplete reports whether a state was merged whole, with open items if the cluster can store them.
-func isComplete(v *fsm.View, f membership.Former) bool {
-	return isMergedWhole(f) && (f.Compared || !level.Taken(v, level.OpenItems))
-}
+// isComplete reports whether a state was merged whole, with open items. Merges below level 5 stored none.
+func isComplete(f membership.Former) bool { return isMergedWhole(f) && f.Compared }
 
 // covering returns the entries, of any site, for which an earlier rejoin has merged at least as much as s has.
 // An incomplete one counts even if s has a longer tail, because it may not be at hand to show what it has revoked.

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -84,8 +83,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, do mer
 	r := &run{Node: n, request: q, merge: do, remind: remind, approve: approve, states: states,
 		loaded: map[string]*loaded{}}
 	for _, s := range states {
-		s.uncompared = isMergedWhole(s.record) && !s.record.Compared && (s.offer != nil || r.givesUp(s)) &&
-			level.Taken(n.FSM.View(), level.OpenItems)
+		s.uncompared = isMergedWhole(s.record) && !s.record.Compared && (s.offer != nil || r.givesUp(s))
 	}
 	if q.DryRun && len(q.KeyShares) == 0 {
 		return r.newAnswer(), nil

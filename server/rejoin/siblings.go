@@ -60,7 +60,7 @@ func (s *state) follows(f membership.Former) bool {
 // of those that is not merged whole, or nil.
 func (r *run) siblings(v *fsm.View, s *state, before []outcome) (beside merge.Siblings, awaited *state) {
 	var ahead, read []membership.Reach
-	precedes := func(f membership.Former) bool { return isComplete(v, f) && s.follows(f) }
+	precedes := func(f membership.Former) bool { return isComplete(f) && s.follows(f) }
 	for _, f := range membership.MergedStates(v) {
 		if precedes(f) {
 			ahead = append(ahead, f.Merged)

@@ -17,7 +17,7 @@ func isSpare(v *fsm.View, s *state, before []outcome) bool {
 	for _, o := range before {
 		merged = append(merged, o.record)
 	}
-	covers := func(f membership.Former) bool { return isComplete(v, f) && f.Merged.Covers(s.reach()) }
+	covers := func(f membership.Former) bool { return isComplete(f) && f.Merged.Covers(s.reach()) }
 	return s.offer != nil && slices.ContainsFunc(merged, covers)
 }
 

@@ -10,7 +10,8 @@ import (
 // A voter that has returned from an old disk has the higher term, but the longer log has the acknowledged keys.
 func TestALongerLogIsNeverSpare(t *testing.T) {
 	v := fsm.New(fsm.Options{}).View()
-	merged := []outcome{{record: membership.Former{Settled: 1, Merged: membership.Reach{Term: 3, Index: 10}}}}
+	reach := membership.Reach{Term: 3, Index: 10}
+	merged := []outcome{{record: membership.Former{Settled: 1, Compared: true, Merged: reach}}}
 	for index, want := range map[uint64]bool{10: true, 11: false} {
 		s := &state{offer: &offer{Reach: membership.Reach{Term: 2, Index: index}}}
 		if got := isSpare(v, s, merged); got != want {

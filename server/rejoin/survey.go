@@ -11,7 +11,6 @@ import (
 	"sync"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -47,9 +46,6 @@ func (s *state) isRunning() bool { return s.offer != nil && s.offer.Running }
 func (n *Node) survey(ctx context.Context, site string) ([]*state, error) {
 	site = sitename.Stored(site)
 	v := n.FSM.View()
-	if err := level.Require(v, level.Rejoins); err != nil {
-		return nil, kms.Errorf(kms.CodeOf(err), "%s %s", kms.AsError(err).Message, stepsByHand)
-	}
 	// Nodes without a site also come back with any named site.
 	belongs := func(f membership.Former) bool { return f.Site == site || f.Site == "" }
 	var mu sync.Mutex

@@ -5,19 +5,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func TestDisablingCancelsRejectedDeletions(t *testing.T) {
-	for _, level := range []int{5, 6} { // Level 5 keeps a rejection only in the request.
+	for _, release := range []int{5, 6} { // Release 5 kept a rejection only in the request.
 		w := &world{World: st.NewWorld(t, st.Options{}), t: t}
 		w.root = w.As(w.Root)
 		w.alice = w.As(w.Alice)
-		for int(w.State().Level()) < level {
-			w.TakeLevel()
-		}
 		w.EnableApprovals(t)
 
 		client := w.As(w.NewKMIPClient(t, w.Alice, "db", st.KMIPScope))
@@ -29,7 +28,20 @@ func TestDisablingCancelsRejectedDeletions(t *testing.T) {
 		rejected := w.CreateKey(w.Alice)
 		w.ScheduleDeletion(t, rejected, 7)
 		want := map[string]string{destroy("free"): "free", destroy("taken"): ""}
+		dropNotes := func() {
+			if release > 5 {
+				return
+			}
+			w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(st.AliceScope, rejected) },
+				func(body any) { body.(*kms.Key).Note = nil })
+			for id := range want {
+				w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Object(st.AliceID, id) },
+					func(body any) { body.(*kms.Object).Note = nil })
+			}
+		}
+		dropNotes()
 		w.rejectAll()
+		dropNotes()
 		want[client.Register(t, "taken")] = "taken"
 		unsigned := w.CreateKey(w.Alice)
 		w.ScheduleDeletion(t, unsigned, 7)
@@ -49,17 +61,17 @@ func TestDisablingCancelsRejectedDeletions(t *testing.T) {
 		w.wantRecords(0)
 		objects := w.alice.Objects(t)
 		if len(objects) != len(want) {
-			t.Errorf("level %d: got the objects %+v, want %v", level, objects, want)
+			t.Errorf("release %d: got the objects %+v, want %v", release, objects, want)
 		}
 		for _, o := range objects {
 			if name, ok := want[o.ID]; !ok || o.Name != name || o.RestorableUntil != nil {
-				t.Errorf("level %d: got %+v, want a live one of %v", level, o, want)
+				t.Errorf("release %d: got %+v, want a live one of %v", release, o, want)
 			}
 		}
 		for text, want := range map[string]int{`"eventName":"CancelRejectedDeletion"`: 1,
 			`"eventName":"RestoreRejectedObject"`: 2, `"lostName":"taken"`: 1} {
 			if got := bytes.Count(w.Lines(), []byte(text)); got != want {
-				t.Errorf("level %d: the audit log has %s %d times, want %d", level, text, got, want)
+				t.Errorf("release %d: the audit log has %s %d times, want %d", release, text, got, want)
 			}
 		}
 

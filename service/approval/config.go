@@ -15,7 +15,6 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/approver"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -87,9 +86,6 @@ func exceptions(v *catalog.View) (*ceremony.ApprovalExceptions, error) {
 
 // EnableTerms returns the configuration that q asks for, and the terms that the holders of key shares agree to.
 func EnableTerms(r *gate.Request, q *ceremony.EnableApprovalsRequest) (p *kms.Approvers, t ceremony.Terms, err error) {
-	if err := r.View.RequireLevel(level.Approvals); err != nil {
-		return nil, t, err
-	}
 	t.Kind = ceremony.KindEnableApprovals
 	if p, t.List, err = parseApprovers(q.Approvers, q.Required); err != nil {
 		return nil, t, err

@@ -73,17 +73,3 @@ func TestLargeKeysAreRejectedAFewAtATime(t *testing.T) {
 	all.Requests = all.Requests[:10]
 	w.root.Must(t, kms.OpRejectRequests, st.SignApprovals(all, "c", false))
 }
-
-func TestLevel5StoresNoNote(t *testing.T) {
-	w := &world{World: st.NewWorld(t, st.Options{}), t: t}
-	for w.root = w.As(w.Root); w.State().Level() < 5; {
-		w.TakeLevel()
-	}
-	w.EnableApprovals(t)
-	key := w.CreateKey(w.Alice)
-	w.ScheduleDeletion(t, key, 7)
-	w.rejectAll()
-	if note := st.KeyOn(t, w.Node, key).Note; note != nil {
-		t.Errorf("release 5 cannot read %+v", note)
-	}
-}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/approver"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -226,7 +225,7 @@ func decide(r *gate.Request, c *gate.Change, a *catalog.Pending, name string) er
 	switch {
 	case a.IsHeld():
 		r.View.Has(a.Subject) // This read makes a concurrent cancellation a conflict.
-		if a.RejectedBy != "" && r.View.RequireLevel(level.DeletionNotes) == nil {
+		if a.RejectedBy != "" {
 			if err := storeRejection(r, c, a); err != nil {
 				return err
 			}

@@ -23,7 +23,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	w, alice := st.NewestWorld(t, st.TwoRegions)
+	w, alice := st.AliceWorld(t, st.TwoRegions)
 	return &world{w, t, w.As(w.Root), alice}
 }
 
@@ -423,13 +423,6 @@ func TestOneSignatureCoversManyDeletions(t *testing.T) {
 }
 
 func TestConfigurationIsChecked(t *testing.T) {
-	old := st.NewWorld(t, st.Options{})
-	for old.State().Level() < 4 {
-		old.TakeLevel()
-	}
-	old.WantRefused(t, "level 4", old.As(old.Root), kms.OpEnableApprovals, st.EnableApprovalsRequest(old.KeyShare()),
-		kms.CodeLevelNotTaken)
-
 	w := newGuardedWorld(t)
 	type request = ceremony.EnableApprovalsRequest
 	for what, change := range map[string]func(*request){
@@ -443,7 +436,7 @@ func TestConfigurationIsChecked(t *testing.T) {
 		change(q)
 		w.WantRefused(t, what, w.root, kms.OpEnableApprovals, q, kms.CodeValidation)
 	}
-	wrong := st.EnableApprovalsRequest(old.KeyShare())
+	wrong := st.EnableApprovalsRequest(st.New(t).KeyShare())
 	w.WantRefused(t, "wrong shares", w.root, kms.OpEnableApprovals, wrong, kms.CodeShareOtherCluster)
 	w.WantRefused(t, "wrong shares", w.root, kms.OpDisableApprovals,
 		&ceremony.KeySharesRequest{KeyShares: wrong.KeyShares}, kms.CodeShareOtherCluster)

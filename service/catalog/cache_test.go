@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -32,13 +31,11 @@ func either[T any](unusual bool, usual, other T) T {
 
 var cachedRole = kms.Identity{Account: peopleA, Type: kms.TypeRole, Name: "r", ID: "IDr"}
 
-func newCacheLab(t *testing.T, upToLevel uint32) *cacheLab {
+func newCacheLab(t *testing.T) *cacheLab {
 	l := &cacheLab{lab: newLab(t)}
 	t.Cleanup(l.close)
 	l.unseal(l.Catalog)
-	for l.FSM.View().Level() < upToLevel {
-		l.nextLevel()
-	}
+	l.commit(fsm.Write{Kind: fsm.KindLevel, ID: fsm.LevelID(fsm.NewestLevel), Revision: 1, Body: []byte{0}})
 	add := func(f func(bool) fsm.Write) { l.records = append(l.records, f) }
 	add(func(u bool) fsm.Write {
 		return l.write(l.ids.Account(peopleA), &kms.Account{Schema: 1, ID: peopleA, Disabled: u})
@@ -110,12 +107,6 @@ func (l *cacheLab) seal(s *auth.Session) string {
 	return token
 }
 
-func (l *cacheLab) nextLevel() {
-	if taken := l.FSM.View().Level(); taken < fsm.NewestLevel {
-		l.commit(fsm.Write{Kind: fsm.KindLevel, ID: fsm.LevelID(level.Next(taken)), Revision: 1, Body: []byte{0}})
-	}
-}
-
 // answers describes everything that the caches can return.
 func (l *cacheLab) answers(v *View) string {
 	var b strings.Builder
@@ -152,7 +143,7 @@ func TestCachedEqualsUncached(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(15) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		l := newCacheLab(t, uint32(seed)%fsm.NewestLevel+1)
+		l := newCacheLab(t)
 		views := []*View{l.view()}
 		if all := l.answers(l.view()); strings.Count(all, "allowed true") != 5 || !strings.Contains(all, "Name:kv/x") {
 			t.Fatalf("the fixture does not work:\n%s", all)
@@ -165,9 +156,7 @@ func TestCachedEqualsUncached(t *testing.T) {
 			case 2:
 				w.Body[len(w.Body)-1] ^= 1
 			}
-			if !level.Knows(l.FSM.View(), w.Kind) {
-				l.nextLevel()
-			} else if _, live := l.FSM.View().Revision(w.Kind, w.ID); live || !w.Delete {
+			if _, live := l.FSM.View().Revision(w.Kind, w.ID); live || !w.Delete {
 				l.commit(w)
 			}
 			views = append(views, l.view())
@@ -183,7 +172,7 @@ func TestCachedEqualsUncached(t *testing.T) {
 
 // A rejoin can bring the cluster's first suspension without a change of the identity.
 func TestFirstSuspensionReachesACachedAccessKey(t *testing.T) {
-	l := newCacheLab(t, fsm.NewestLevel)
+	l := newCacheLab(t)
 	l.view().Credential("AKu")
 	l.commit(l.records[2](true))
 	if c, _ := l.view().Credential("AKu"); !c.Disabled {
@@ -205,7 +194,7 @@ func (c *cache[K, V]) size() (entries, bytes int) {
 }
 
 func TestCacheKeepsWhatIsUsed(t *testing.T) {
-	l := newCacheLab(t, fsm.NewestLevel)
+	l := newCacheLab(t)
 	used, _ := l.view().Session(l.tokens[0])
 	l.view().Session(l.tokens[1])
 	unrelated := fsm.ID("a")
@@ -227,7 +216,7 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 }
 
 func TestCacheReleasesReplacedPolicies(t *testing.T) {
-	l := newCacheLab(t, fsm.NewestLevel)
+	l := newCacheLab(t)
 	for range 2 * sweepAfterPolicyChanges {
 		l.view().Assumed(sessionOf(&cachedRole))
 		l.commit(l.writeManaged(peopleA, "r", allowsAll))
@@ -238,7 +227,7 @@ func TestCacheReleasesReplacedPolicies(t *testing.T) {
 }
 
 func TestCacheSizes(t *testing.T) {
-	l := newCacheLab(t, fsm.NewestLevel)
+	l := newCacheLab(t)
 	c := &l.view().session.caches
 	fill := func() (heap, estimate int) {
 		for range 2000 {

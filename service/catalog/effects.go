@@ -111,10 +111,6 @@ func (v *View) mayHaveEffects(w fsm.Write) bool {
 // EffectsOf compares writes, which are made in the given scope, with the records that they replace. It finds nothing
 // while approvals are off.
 func (v *View) EffectsOf(writes []fsm.Write, scope kms.Scope, regions []string, now int64) (Effects, error) {
-	// At level 1, reading the approvers costs a call to the leader. Only deletions are worth that, four levels early.
-	if v.state.Level() == fsm.FirstLevel && !slices.ContainsFunc(writes, func(w fsm.Write) bool { return w.Delete }) {
-		return Effects{}, nil
-	}
 	if !slices.ContainsFunc(writes, v.mayHaveEffects) || !v.Has(approversRef) {
 		return Effects{}, nil
 	}

@@ -7,6 +7,8 @@ import (
 	"path"
 	"strings"
 
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
+
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
@@ -25,17 +27,17 @@ func (n identityName) key() string { return kms.IdentityKey(n.kind, n.name) }
 
 // nameIn returns the user or role that the ARN of a user, role or session names.
 func nameIn(arn string) (n identityName, ok bool) {
-	parts := strings.SplitN(arn, ":", 6)
-	if len(parts) < 6 {
+	parts, err := awsarn.Parse(arn)
+	if err != nil {
 		return n, false
 	}
 
-	n = identityName{account: parts[4], kind: kms.TypeRole, name: path.Base(parts[5])}
-	switch first, _, _ := strings.Cut(parts[5], "/"); first {
+	n = identityName{account: parts.AccountID, kind: kms.TypeRole, name: path.Base(parts.Resource)}
+	switch first, _, _ := strings.Cut(parts.Resource, "/"); first {
 	case "user":
 		n.kind = kms.TypeUser
 	case "assumed-role":
-		n.name = path.Base(path.Dir(parts[5]))
+		n.name = path.Base(path.Dir(parts.Resource))
 	case "role":
 	default:
 		return n, false

@@ -6,7 +6,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -59,9 +58,6 @@ func checkRevocations(r *kms.Revocations) error {
 // unrevoked reports whether neither s nor any of its parents was revoked. A list that cannot be decrypted counts as
 // holding them. It adds the lists to p.Refs, so that a lagging node cannot commit a change for a revoked session.
 func (v *View) unrevoked(p *auth.Principal, s *auth.Session) bool {
-	if !level.Taken(v.state, level.RevokedSessions) {
-		return true
-	}
 	p.Refs = slices.Clip(p.Refs) // The principal of an access key shares its slice.
 	for _, id := range append([]string{s.AccessKeyID}, s.Parents...) {
 		ref := v.IDs().Revocations(s.Account, auth.RevocationList(id))

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -70,7 +69,7 @@ func (v *View) Mount(s kms.Scope, path string) (*kms.Mount, error) {
 	switch {
 	case !errors.Is(err, ErrNotFound):
 		return m, err
-	case path == kms.TransitMount || v.holdsKeys(s, path):
+	case path == kms.TransitMount || v.HoldsKeys(s, path):
 		return unstoredMount(s.Account, path, kms.MountTransit), nil
 	case path != "" && !strings.Contains(path, "/") && !kms.IsReservedMount(path):
 		return unstoredMount(s.Account, path, kms.MountKV), nil
@@ -126,15 +125,6 @@ func (v *View) TransitNames(s kms.Scope, mount, after string) iter.Seq[string] {
 
 // HoldsKeys reports whether an alias names a key of the transit mount at path.
 func (v *View) HoldsKeys(s kms.Scope, path string) bool {
-	if !v.Taken(level.MountContents) {
-		v.ReadUnguarded("the keys in a mount, below level 4")
-	}
-	return v.holdsKeys(s, path)
-}
-
-// holdsKeys is HoldsKeys for a caller that has read the mount's record. That guard suffices below level 4, because
-// only a merge puts a first key into a mount without a record.
-func (v *View) holdsKeys(s kms.Scope, path string) bool {
 	for name := range v.Peek("the first alias, or else the mount's scope, is read instead").TransitNames(s, path, "") {
 		if v.reads != nil {
 			v.read(fsm.KindAlias, v.IDs().Alias(s, kms.MountedAlias(path, name)).ID)
@@ -198,16 +188,8 @@ func (v *View) holds(s kms.Scope, path string, counts func(secretEntry) bool) bo
 // readFolder records a scan of the secrets below a folder. The scope of all the account's secrets would never be
 // unchanged in a busy account.
 func (v *View) readFolder(s kms.Scope, folder string) {
-	if v.Taken(level.MountContents) {
-		folders := scopedFolders(folder + "/")
-		v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsIn(s, folders[len(folders)-1]) })
-		return
-	}
-	// The count shows a new secret, unless another one is destroyed at the same time.
-	v.ReadUnguarded("the secrets in a mount, below level 4")
-	all := v.IDs().SecretsOf(s.Account)
-	_, stored := v.state.Scope(all)
-	v.reads.addScope(fsm.ScopeGuard{Scope: all, Below: stored + 1})
+	folders := scopedFolders(folder + "/")
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsIn(s, folders[len(folders)-1]) })
 }
 
 // scopedDepth is the depth down to which folders have scopes. A record has room for fsm.MaxScopes, so deeper folders
@@ -226,9 +208,6 @@ func scopedFolders(name string) (folders []string) {
 
 // withMountScopes adds the scopes that HoldsKeys and HoldsSecrets guard to those of a record.
 func (v *View) withMountScopes(scopes []fsm.ScopeID, body any) []fsm.ScopeID {
-	if !level.Taken(v.state, level.MountContents) {
-		return scopes
-	}
 	add := func(scope fsm.ScopeID) {
 		if !slices.Contains(scopes, scope) { // A record from a backup may have it already.
 			scopes = append(slices.Clip(scopes), scope)

@@ -182,7 +182,6 @@ func (v *View) Assumed(s *auth.Session) (*auth.Principal, bool) {
 		v.readNoPrincipal()
 		return nil, false
 	}
-	v.readLevel() // The level decides whether single sessions can have been revoked.
 	v.readPrincipal(p)
 	return p, true
 }

@@ -52,19 +52,8 @@ func (v *View) Unguarded() string {
 
 // read records that a record was looked up, whether or not it exists.
 func (v *View) read(kind fsm.Kind, id fsm.ID) {
-	switch {
-	case v.reads == nil || id == "":
-	case level.Knows(v.state, kind):
+	if v.reads != nil && id != "" {
 		v.reads.records = append(v.reads.records, fsm.Ref{Kind: kind, ID: id})
-	default: // A guard would stop older nodes. No such record can exist until the next level is taken.
-		v.readLevel()
-	}
-}
-
-// readLevel records that the level was read. From level 2, every change guards it.
-func (v *View) readLevel() {
-	if v.state.Level() == fsm.FirstLevel {
-		v.ReadUnguarded("level 1, which has no record")
 	}
 }
 
@@ -139,11 +128,9 @@ func (v *View) Guard(t *fsm.Txn) error {
 // replaces, and the level. No level after the newest is taken while this release is a member.
 func (v *View) readKeyringAndLevel() {
 	v.read(fsm.KindSealConfig, SealConfigID)
-	if taken := v.state.Level(); taken > fsm.FirstLevel {
-		v.read(fsm.KindRestore, fsm.SwitchID)
-		if taken < level.Newest {
-			v.read(fsm.KindLevel, fsm.LevelID(level.Next(taken)))
-		}
+	v.read(fsm.KindRestore, fsm.SwitchID)
+	if taken := v.state.Level(); taken < level.Newest {
+		v.read(fsm.KindLevel, fsm.LevelID(level.Next(taken)))
 	}
 }
 

@@ -6,23 +6,19 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // These are the replicated settings. kms.Settings has what clients know of them: the default and the valid values.
 var (
-	revocationBound = defineSetting(kms.SettingRevocationBound, nil, time.ParseDuration, kms.MinRevocationBound)
+	revocationBound = defineSetting(kms.SettingRevocationBound, time.ParseDuration, kms.MinRevocationBound)
 	// SiteAwayAfter is how long a new version waits for a site.
-	SiteAwayAfter = defineSetting(kms.SettingSiteAwayAfter, level.WaitingVersions, time.ParseDuration, kms.MaxSiteBound)
+	SiteAwayAfter = defineSetting(kms.SettingSiteAwayAfter, time.ParseDuration, kms.MaxSiteBound)
 	// AcknowledgeSites is how many sites must have a new key or secret.
-	AcknowledgeSites = defineSetting(kms.SettingAcknowledgeSites, level.WaitingVersions, strconv.Atoi, 2)
+	AcknowledgeSites = defineSetting(kms.SettingAcknowledgeSites, strconv.Atoi, 2)
 	// RequireMounts is whether a mount must be enabled before its first secret.
-	RequireMounts = defineSetting(kms.SettingRequireMounts, level.RequiredMounts, strconv.ParseBool, true)
+	RequireMounts = defineSetting(kms.SettingRequireMounts, strconv.ParseBool, true)
 )
-
-// settingFeatures has, for every setting, the feature that added it, or nil if the first release had it.
-var settingFeatures = map[string]*level.Feature{}
 
 // TypedSetting reads one replicated setting.
 type TypedSetting[T any] struct {
@@ -33,8 +29,7 @@ type TypedSetting[T any] struct {
 
 // defineSetting returns the reader of a setting. A record that cannot be read may have had any value, so safe must be
 // the strictest one.
-func defineSetting[T any](name string, added *level.Feature, parse func(string) (T, error), safe T) TypedSetting[T] {
-	settingFeatures[name] = added
+func defineSetting[T any](name string, parse func(string) (T, error), safe T) TypedSetting[T] {
 	return TypedSetting[T]{name, parse, safe}
 }
 
@@ -53,14 +48,6 @@ func (s TypedSetting[T]) In(v *View) T {
 		return s.safe
 	}
 	return value
-}
-
-// RequireLevelOfSetting is RequireLevel for the feature that added a setting.
-func (v *View) RequireLevelOfSetting(name string) error {
-	if added := settingFeatures[name]; added != nil {
-		return v.RequireLevel(added)
-	}
-	return nil
 }
 
 // Setting returns a stored setting. The error is ErrNotFound if the setting was never written, or CodeUnavailable if

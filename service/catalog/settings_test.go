@@ -2,27 +2,11 @@ package catalog
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
-
-func TestEverySettingIsDefinedWithItsLevel(t *testing.T) {
-	for name := range kms.Settings {
-		added, defined := settingFeatures[name]
-		if !defined {
-			t.Errorf("settings.go does not define %s", name)
-		}
-		for _, f := range level.Table {
-			if slices.Contains(f.Values, "setting "+name) != (f == added) {
-				t.Errorf("settings.go and the feature %q disagree about %s", f.Name, name)
-			}
-		}
-	}
-}
 
 func TestSettingsFailClosed(t *testing.T) {
 	checkSetting(t, revocationBound, time.Minute, 9*time.Second, time.Second)

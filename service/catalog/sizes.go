@@ -208,7 +208,7 @@ func (v *View) measure(ref fsm.Ref, r fsm.Record) (account string, size Size) {
 // NameOwner makes an account the owner of the tombstones among the writes, so that they displace only that account's
 // older ones.
 func (v *View) NameOwner(writes []fsm.Write, account string) {
-	if account == "" || v.state.Level() < fsm.StorageLevel {
+	if account == "" {
 		return
 	}
 	var owner []fsm.ScopeID

@@ -34,22 +34,12 @@ func fieldsOf(t reflect.Type, all map[string]bool) {
 }
 
 // A node rejects a record, token or seal configuration that has an unknown field, and cannot use an unknown key spec or
-// setting. testdata lists the fields that each release knows. Any other field needs a higher level.
+// setting. testdata lists the fields that the last release knows. Any other field needs a higher level.
 func TestWhatIsStoredHasALevel(t *testing.T) {
-	for release := uint32(1); release <= released.Last; release++ {
-		t.Run(fmt.Sprint("release", release), func(t *testing.T) { storedSince(t, release) })
-	}
-}
-
-// storedSince compares the fields that are stored now with the fields that a release knows.
-func storedSince(t *testing.T, release uint32) {
-	later := func(has func(*level.Feature) bool) bool {
-		return slices.ContainsFunc(level.Table, func(f *level.Feature) bool { return f.Level > release && has(f) })
-	}
+	const release = released.Last
 	now := map[string]bool{}
 	for _, kind := range fsm.Kinds() {
-		added := later(func(f *level.Feature) bool { return slices.Contains(f.Records, kind) })
-		if newBody := KindOf(kind).newBody; newBody != nil && !added {
+		if newBody := KindOf(kind).newBody; newBody != nil {
 			body := newBody()
 			fieldsOf(reflect.TypeOf(body), now)
 		}
@@ -86,8 +76,8 @@ func storedSince(t *testing.T, release uint32) {
 		if !strings.HasPrefix(name, "key spec ") && !strings.HasPrefix(name, "setting ") {
 			name, _, _ = strings.Cut(stored, " ")
 		}
-		leveled := later(func(f *level.Feature) bool {
-			return slices.Contains(slices.Concat(f.Fields, f.Values), name)
+		leveled := slices.ContainsFunc(level.Table, func(f *level.Feature) bool {
+			return f.Level > release && slices.Contains(slices.Concat(f.Fields, f.Values), name)
 		})
 		if leveled == slices.Contains(then, stored) {
 			t.Errorf("release %d does not know %q: name it among the Fields or Values of a feature of a higher level "+

@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -106,13 +105,10 @@ func (v *View) CallerLinks(p *auth.Principal) []auth.Link {
 
 // SetOrigin records in a new session that it is derived from the caller. It may return ErrSuspended.
 func (v *View) SetOrigin(s *auth.Session, caller *auth.Principal) error {
-	if !v.Taken(level.Suspensions) {
-		return nil
-	}
 	if s.Origin = caller.Origin; caller.Type == kms.TypeUser || caller.Type == kms.TypeRoot {
 		s.Origin = &auth.Origin{Account: caller.Account, ID: caller.UserID, Name: caller.ARN}
 	}
-	if caller.Session != nil && v.RequireLevel(level.ChainAccounts) == nil { // s.Issuer has the caller's account.
+	if caller.Session != nil { // s.Issuer has the caller's account.
 		s.Via = slices.DeleteFunc(caller.Session.OtherAccounts(), func(account string) bool {
 			return s.Origin != nil && account == s.Origin.Account
 		})
@@ -163,9 +159,6 @@ func (v *View) checkLinks(s *auth.Session, links []auth.Link) error {
 // unsuspended reports whether no suspension has ended s. A record that cannot be decrypted counts as one. It adds the
 // records to p.Refs, so that a lagging node cannot commit a change for a suspended identity.
 func (v *View) unsuspended(p *auth.Principal, s *auth.Session) bool {
-	if !v.Taken(level.Suspensions) {
-		return true
-	}
 	links := v.linksToCheck(s)
 	p.Refs = slices.Grow(slices.Clip(p.Refs), len(links)) // The principal of an access key shares its slice.
 	recorded := false

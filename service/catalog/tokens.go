@@ -17,7 +17,7 @@ import (
 //	[epoch of the restore, oldest epoch whose tokens stay valid]
 var keptTokensRef = fsm.Ref{Kind: fsm.KindRestore, ID: "tokens"}
 
-// KeepTokens returns that record, for the transaction that completes a restore. It needs level.RestoredTokens.
+// KeepTokens returns that record, for the transaction that completes a restore.
 func KeepTokens(v *fsm.View, epoch, oldest uint64) (fsm.Write, error) {
 	ref := keptTokensRef
 	body, err := cbor.Marshal([]uint64{epoch, oldest})

@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -381,7 +380,7 @@ func (v *View) Put(ref fsm.Ref, body any, scopes ...fsm.ScopeID) (fsm.Write, err
 
 func (v *View) encrypt(ref fsm.Ref, body any, scopes []fsm.ScopeID) (fsm.Write, error) {
 	revision := v.state.NextRevision(ref.Kind, ref.ID)
-	if k, isKey := body.(*kms.Key); isKey && level.Taken(v.state, level.ShortKeys) {
+	if k, isKey := body.(*kms.Key); isKey {
 		if plain, fits := compact.Encode(k); fits {
 			return encryptRecord(v.session.barrier, ref, revision, plain, scopes)
 		}

@@ -115,7 +115,7 @@ func reEncryptBatch(r *gate.Request, q *kms.ReEncryptBatchRequest) (any, error) 
 		plaintext, _, err := decryptWithKey(r, p.source, s)
 		defer secret.Wipe(plaintext)
 		if err == nil {
-			err = checkReEncryptSize(r, len(plaintext))
+			err = checkReEncryptSize(len(plaintext))
 		}
 		if err != nil {
 			return p, err

@@ -445,7 +445,7 @@ func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
 		defer secret.Wipe(plaintext)
 	}
 	if err == nil {
-		err = checkReEncryptSize(r, len(plaintext))
+		err = checkReEncryptSize(len(plaintext))
 	}
 	if err != nil {
 		return nil, err

@@ -795,7 +795,7 @@ func TestLongPlaintexts(t *testing.T) {
 		&kms.DecryptRequest{CiphertextBlob: make([]byte, kms.MaxPlaintext+material.Overhead+1)})
 	servicetest.Want(t, "longer than any ciphertext", err, kms.CodeValidation)
 	_, err = do(kms.MaxPlaintext, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, most+1)})
-	servicetest.Want(t, "below level 6", err, kms.CodeValidation)
+	servicetest.Want(t, "under the highest limit", err, "")
 }
 
 // A signature in raw format is valid in a JSON Web Token, and does not verify under any other format.

@@ -20,7 +20,7 @@ import (
 )
 
 func newExternalKey(t *testing.T) (*servicetest.World, servicetest.Caller, string) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	return w, do, do.NewKey(t, servicetest.KeyIn(do.NewStore(t, "hsm"), "k")).KeyID
 }
 

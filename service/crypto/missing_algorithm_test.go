@@ -14,7 +14,7 @@ import (
 
 func TestRSACiphertextWithoutAlgorithmIsExplained(t *testing.T) {
 	const missing, general = "algorithm of the ciphertext is missing", "needs its key and encryption algorithm"
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	rsa := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).ARN
 	signing := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify}).ARN
 	symmetric := w.CreateKey(w.Alice)

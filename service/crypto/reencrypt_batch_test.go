@@ -25,7 +25,7 @@ func rotateKey(t *testing.T, do servicetest.Caller, key string) kms.KeyMetadata 
 }
 
 func TestReEncryptBatchKeepsContextsAndFailsItemsAlone(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, other, foreign := w.CreateKey(w.Alice), w.CreateKey(w.Alice), w.CreateKey(w.Bob)
 	items := []kms.DecryptItem{storedRow(t, alice, key, "1"), storedRow(t, alice, other, "2"),
 		storedRow(t, alice, key, "3"), storedRow(t, w.As(w.Bob), foreign, "4"), {CiphertextBlob: []byte("cut")}}
@@ -53,7 +53,7 @@ func TestReEncryptBatchKeepsContextsAndFailsItemsAlone(t *testing.T) {
 }
 
 func TestReEncryptBatchDecidesAsSingleCalls(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, other := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	items := []kms.DecryptItem{storedRow(t, alice, key, "1"), storedRow(t, alice, other, "1"),
 		storedRow(t, alice, key, "2"), storedRow(t, alice, other, "2")}
@@ -92,7 +92,7 @@ func TestReEncryptBatchDecidesAsSingleCalls(t *testing.T) {
 }
 
 func TestResponsesAndAuditRecordsNameTheVersion(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	first, old := alice.Describe(t, key).CurrentKeyMaterialID, storedRow(t, alice, key, "1")
 	second := rotateKey(t, alice, key).CurrentKeyMaterialID
@@ -138,7 +138,7 @@ func TestResponsesAndAuditRecordsNameTheVersion(t *testing.T) {
 }
 
 func TestKeysWithoutVersionsReportNone(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	for algorithm, q := range map[kms.EncryptionAlgorithm]*kms.CreateKeyRequest{
 		kms.RSAESOAEPSHA256:           {KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt},
 		kms.AlgorithmSymmetricDefault: servicetest.KeyIn(alice.NewStore(t, "hsm"), "k"),
@@ -158,7 +158,7 @@ func TestKeysWithoutVersionsReportNone(t *testing.T) {
 }
 
 func TestBatchRecordsBoundTheirMaterialsAndNameOnlyTheirKey(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, other := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	items := []kms.DecryptItem{storedRow(t, alice, other, "0")}
 	for range 20 {

@@ -117,10 +117,7 @@ func checkTransit(r *gate.Request, q *TransitRequest) error {
 	if q.KeyVersion != 0 {
 		r.NoteInt("keyVersion", q.KeyVersion)
 	}
-	if err := checkTransitSize(q.Plaintext, maxPlaintext(r)); err != nil {
-		return err
-	}
-	return checkPlaintextLevel(r, len(q.Plaintext))
+	return checkTransitSize(q.Plaintext, maxPlaintext(r))
 }
 
 // CheckSizes returns an error if the request exceeds a limit. A maxPlaintext of 0 means the default limit.
@@ -219,8 +216,7 @@ func errNoVersion(r *gate.Request, k *catalog.Key, version int) error {
 		return errVersionTooOld(k)
 	case k.Moved() && k.Spec != kms.SymmetricDefault && version < int(k.Materials[0].Version):
 		return kms.Errorf(kms.CodeValidation, "Version %d was not migrated into this key: run "+
-			"'lockstep migrate vault' again at cluster level 3 or higher. An earlier migration "+
-			"may have imported the version as a "+
+			"'lockstep migrate vault' again. An earlier migration may have imported the version as a "+
 			"separate key, %s-v%[1]d.", version,
 			kms.TransitName(r.Key.Alias))
 	}
@@ -335,7 +331,7 @@ func transitRewrap(r *gate.Request, k *catalog.Key, q *TransitRequest) (TransitA
 		return TransitAnswer{}, err
 	}
 	defer secret.Wipe(plaintext)
-	if err := checkReEncryptSize(r, len(plaintext)); err != nil {
+	if err := checkReEncryptSize(len(plaintext)); err != nil {
 		return TransitAnswer{}, err
 	}
 	return transitEncryptBytes(r, k, q, plaintext)

@@ -86,7 +86,7 @@ func (q *TransitRequest) parameters(r *gate.Request) (itemParameters, error) {
 	if err := q.CheckSizes(maxPlaintext(r)); err != nil {
 		return p, err
 	}
-	return p, checkPlaintextLevel(r, len(q.Plaintext))
+	return p, nil
 }
 
 func (q *TransitSignRequest) parameters(*gate.Request) (itemParameters, error) {

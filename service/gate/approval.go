@@ -12,7 +12,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -103,12 +102,9 @@ func (r *Request) requester() string {
 	return name
 }
 
-// DeletionNote returns the note for a deletion that the caller schedules, or nil if the level cannot store it.
-// Approvals may be turned on later, so every deletion has one.
+// DeletionNote returns the note for a deletion that the caller schedules. Approvals may be turned on later, so
+// every deletion has one.
 func (r *Request) DeletionNote() *kms.DeletionNote {
-	if r.View.RequireLevel(level.DeletionNotes) != nil {
-		return nil
-	}
 	return &kms.DeletionNote{Requester: r.requester(), Name: r.Key.Alias}
 }
 

@@ -51,7 +51,7 @@ type Call struct {
 	FallbackAlias string
 
 	MaxPlaintext       int    // Encrypt's size limit in bytes for this door; default 4096, as at AWS
-	DefaultPlaintext   int    // replaces that default from level 6
+	DefaultPlaintext   int    // replaces that default
 	IdempotencyKey     string // "" if the call will not be retried
 	MinEpoch, MinIndex uint64 // oldest replicated state that may serve the call; 0 means any
 	AllowStale         bool   // lets a read use this node's state without checking with the leader
@@ -64,8 +64,6 @@ type Call struct {
 
 	// Capacity is nil if the call did not come through a door.
 	Capacity Capacity
-	// WaitedForMemory says that the node would have refused another request of this size.
-	WaitedForMemory bool
 
 	// AuditBytes is set by Do to the size of the call's audit records.
 	AuditBytes int

@@ -30,9 +30,6 @@ const (
 	// DefaultMaxSecretBytes has room for the most secrets that an account may have by default, at 2 KiB each.
 	DefaultMaxSecretBytes = 256 << 20
 
-	// MaxPlaintextOfLevel5 is the highest plaintext limit that release 5 can have.
-	MaxPlaintextOfLevel5 = 64 << 10
-
 	// The default of Limits.MaxKeyBytes has room for as many keys as an account may have, of any spec, each with an
 	// alias and a short policy.
 	defaultBytesPerKey = 5 << 10

@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -31,7 +30,7 @@ func (r *Request) admit(c *Change) error {
 	}
 	for g := range r.View.Growths(c.Writes) {
 		used := r.gate.Limits.CountedKeyBytes(r.sizes(), g.Account)
-		if g.OldText && r.gate.Limits.ExemptOldKeys && r.View.Taken(level.BoundedStorage) {
+		if g.OldText && r.gate.Limits.ExemptOldKeys {
 			used += r.sizes().KeyBytes(g.Account).OldText // Otherwise the exempt bytes could grow unchecked.
 		}
 		if r.Op == nil || !r.Op.Revokes {

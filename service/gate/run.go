@@ -7,7 +7,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -221,11 +220,6 @@ func (r *Request) authenticate() error {
 	if r.Op.Open {
 		r.Principal = &auth.Principal{Type: auth.TypeWebIdentity}
 		return nil
-	}
-	if r.Call.Auth.KMIP { // Below the level no client can exist, and the caller is to learn why.
-		if err := r.View.RequireLevel(level.KMIP); err != nil {
-			return err
-		}
 	}
 	d := r.Call.Dialect
 	if d != nil {

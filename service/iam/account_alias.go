@@ -2,7 +2,6 @@ package iam
 
 import (
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -28,9 +27,6 @@ func callersAccount(r *gate.Request) (*catalog.Account, error) {
 func createAccountAlias(r *gate.Request, q *kms.AccountAliasRequest) (*gate.Change, error) {
 	a, err := callersAccount(r)
 	if err != nil {
-		return nil, err
-	}
-	if err := r.View.RequireLevel(level.AccountAliases); err != nil {
 		return nil, err
 	}
 	if a.Alias == q.AccountAlias {

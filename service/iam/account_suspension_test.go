@@ -12,7 +12,7 @@ import (
 )
 
 func TestAccountSuspensionIsReversible(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.Options{})
+	w, alice := st.AliceWorld(t, st.Options{})
 	bob := st.IAMARN(st.BobID, "root")
 	key := w.CreateKey(w.Alice)
 	alice.Must(t, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: st.DefaultPolicy(st.BobID),
@@ -55,19 +55,21 @@ func disableAsRelease9(t *testing.T, w *st.World) {
 		func(body any) { body.(*kms.Account).Disabled = true })
 }
 
-// Release 4 does not know Suspended, and release 9 cannot undo Disabled.
-func TestAccountsAreSuspendedAndResumedAtEveryLevel(t *testing.T) {
+// Release 9 cannot undo Disabled, which releases up to 4 stored.
+func TestAccountsAreSuspendedAndResumed(t *testing.T) {
 	account := &kms.AccountRequest{AccountID: st.AliceID}
-	for _, level := range []uint32{4, fsm.NewestLevel} {
-		l := newLeaver(t, level)
+	for _, disabled := range []bool{true, false} {
+		l := newLeaver(t)
 		for _, op := range []*kms.Operation{kms.OpDisableAccount, kms.OpSuspendAccount} {
+			l.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Account(st.AliceID) },
+				func(body any) { body.(*kms.Account).Disabled = disabled })
 			entry := l.Must(t, l.Root, op, account).(*kms.AccountAnswer).Account
 			if !entry.Disabled || !entry.Suspended {
-				t.Errorf("%s at level %d: got %+v, want both flags", op.Name, level, entry)
+				t.Errorf("%s, disabled %t: got %+v, want both flags", op.Name, disabled, entry)
 			}
 			stored, err := l.Catalog.View().Account(st.AliceID)
-			if err != nil || stored.Disabled != (level == 4) || stored.Suspended == stored.Disabled {
-				t.Errorf("%s at level %d stored %+v, %v", op.Name, level, stored, err)
+			if err != nil || stored.Disabled != disabled || stored.Suspended == stored.Disabled {
+				t.Errorf("%s, disabled %t: stored %+v, %v", op.Name, disabled, stored, err)
 			}
 
 			l.Must(t, l.Root, kms.OpResumeAccount, account)
@@ -77,7 +79,7 @@ func TestAccountsAreSuspendedAndResumedAtEveryLevel(t *testing.T) {
 }
 
 func TestDisabledAccountCanBeSecuredBeforeItIsResumed(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	stolen := l.Alice
 	key := l.CreateKey(stolen)
 	l.Must(t, stolen, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: st.DefaultPolicy(st.BobID),
@@ -97,7 +99,7 @@ func TestDisabledAccountCanBeSecuredBeforeItIsResumed(t *testing.T) {
 }
 
 func TestSharesRegainAStolenTenant(t *testing.T) {
-	w, thief := st.NewestWorld(t, st.Options{})
+	w, thief := st.AliceWorld(t, st.Options{})
 	key := w.CreateKey(w.Alice)
 	ciphertext := w.Encrypt(t, w.Alice, key, "data", nil)
 	w.EnableApprovals(t)
@@ -148,8 +150,8 @@ func (l *leaver) travel(who st.Credentials) []*kms.SessionAnswer {
 	return all
 }
 
-func newTraveler(t *testing.T, level uint32) *leaver {
-	l := newLeaver(t, level)
+func newTraveler(t *testing.T) *leaver {
+	l := newLeaver(t)
 	l.roleIn(l.Bob, "guest", st.AliceID)
 	l.roleIn(l.Root, "guest", st.BobID)
 	l.roleIn(l.Root, "local", st.Operator)
@@ -164,7 +166,7 @@ func (l *leaver) childOf(s *kms.SessionAnswer) *kms.SessionAnswer {
 
 func TestStoppedAccountStopsSessionsElsewhere(t *testing.T) {
 	for _, id := range []string{st.AliceID, st.BobID} {
-		l := newTraveler(t, fsm.NewestLevel)
+		l := newTraveler(t)
 		all := slices.Concat(l.travel(l.Alice), l.travel(l.ann))
 		all = append(all, l.childOf(all[1]), l.childOf(all[3]))
 		bystander := l.Assume(t, l.Root, assumeRequest(st.Operator, "local"))
@@ -179,13 +181,14 @@ func TestStoppedAccountStopsSessionsElsewhere(t *testing.T) {
 	}
 }
 
-func TestChainAccountsWaitForTheirLevel(t *testing.T) {
-	for level, known := range map[uint32]int{4: 1, 5: 4} {
-		l := newTraveler(t, level)
+func TestStoppedAccountStopsSessionsOfEarlierReleases(t *testing.T) {
+	for release, known := range map[int]int{4: 1, 5: 4} {
+		l := newTraveler(t)
 		all := l.travel(l.Alice)
-		if s, ok := l.Catalog.View().Session(string(all[3].SessionToken)); !ok || s.Via != nil {
-			t.Errorf("level %d: older nodes would refuse %+v", level, s)
+		for i := range all {
+			all[i] = l.issuedBy(release, all[i])
 		}
+		l.want("", all...)
 		l.Must(t, l.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: st.AliceID})
 		l.want(kms.CodeUnauthenticated, all[:known]...)
 	}
@@ -199,14 +202,11 @@ func (l *leaver) replaceRootKey() {
 }
 
 func TestNewRootKeyEndsRoleSessions(t *testing.T) {
-	l := newTraveler(t, 4)
-	if l.replaceRootKey(); l.State().Count(fsm.KindSuspension) > 0 {
-		t.Error("a record was written that older nodes cannot read")
-	}
-	stolen := l.travel(l.Alice)[:1] // Below level 5, only the first session of a chain names its origin.
+	l := newTraveler(t)
+	// Before release 5, only the first session of a chain names its origin.
+	stolen := []*kms.SessionAnswer{l.issuedBy(4, l.travel(l.Alice)[0])}
 	account := &kms.AccountRequest{AccountID: st.AliceID}
 	for range 2 { // The clock stands still.
-		l.TakeLevel()
 		first, second := l.chain(l.Alice)
 		stolen = append(append(stolen, l.travel(l.Alice)...), first, second, l.childOf(second))
 		bystanders := l.travel(l.ann)

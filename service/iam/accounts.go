@@ -8,7 +8,6 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -153,10 +152,8 @@ func setAccountState(r *gate.Request, q *kms.AccountRequest) (*gate.Change, erro
 		a.Disabled = false
 		a.Suspended = false
 	case a.Stopped(): // A merge recognizes a repeated suspension by an unchanged record.
-	case r.View.Taken(level.SuspendedAccounts): // Release 9 can resume only this form.
-		a.Suspended = true
 	default:
-		a.Disabled = true
+		a.Suspended = true
 	}
 
 	c := &gate.Change{Event: "account.updated", Answer: &kms.AccountAnswer{Account: accountEntry(&a)}}

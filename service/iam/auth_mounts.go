@@ -7,7 +7,6 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -34,12 +33,6 @@ func checkAuthMount(r *gate.Request, q *kms.PutAuthMountRequest) error {
 
 func putAuthMount(r *gate.Request, q *kms.PutAuthMountRequest) (*gate.Change, error) {
 	if err := r.AllowOperation(); err != nil {
-		return nil, err
-	}
-	if err := r.View.RequireLevel(level.AuthMounts); err != nil {
-		return nil, err
-	}
-	if err := allowSignInSettings(r, &kms.Provider{URL: q.Issuer}); err != nil {
 		return nil, err
 	}
 	m := &kms.AuthMount{Schema: 1, Path: q.Path, Account: cmp.Or(q.AccountID, r.Scope.Account), Issuer: q.Issuer,

@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -51,10 +50,7 @@ func checkClaimTags(r *gate.Request, i *kms.Identity, old map[string]string) err
 	if len(i.ClaimTags) == 0 {
 		return nil
 	}
-	if err := catalog.CheckNewClaimTags(i, old); err != nil {
-		return err
-	}
-	return r.View.RequireLevel(level.ClaimTags)
+	return catalog.CheckNewClaimTags(i, old)
 }
 
 // refuseMappedTags keeps a caller from choosing the value of a tag that the role takes from a claim.

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -46,12 +45,6 @@ func TestClaimTags(t *testing.T) {
 	update := func(m map[string]string) any { return &kms.UpdateRoleRequest{Name: "jobs", ClaimTags: &m} }
 	mapping := map[string]string{"job": "/a~1b/job"}
 
-	admin(kms.OpUpdateRole, update(mapping), kms.CodeLevelNotTaken)
-	admin(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "new", AssumeRolePolicyDocument: trust, ClaimTags: mapping},
-		kms.CodeLevelNotTaken)
-	for w.State().Level() < level.ClaimTags.Level {
-		w.TakeLevel()
-	}
 	for _, bad := range []map[string]string{{"a b": "c"}, {"a": ""}, {"": "c"}, {"a": "c", "A": "d"}} {
 		admin(kms.OpUpdateRole, update(bad), kms.CodeInvalidTag)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestOpenTrustIsRefused(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.Options{})
+	w, _ := st.AliceWorld(t, st.Options{})
 	gitHub := func(operator, claim, value string) kms.PolicyDocument {
 		return st.WebTrust(st.AliceID, "https://token.actions.githubusercontent.com",
 			fmt.Sprintf(`{%q:{"ISSUER:%s":%q}}`, operator, claim, value))
@@ -53,7 +53,7 @@ func TestOpenTrustIsRefused(t *testing.T) {
 }
 
 func TestImplausibleTimesAreRefused(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	w.NewUser(t, "ann", "")
 	key := w.CreateKey(w.Alice)
 	for condition, want := range map[string]kms.Code{
@@ -81,7 +81,7 @@ func TestImplausibleTimesAreRefused(t *testing.T) {
 }
 
 func TestDenyOfAMissingPrincipalIsRefused(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	root := st.IAMARN(st.AliceID, "root")
 	do.Must(t, kms.OpCreateUser, &kms.CreateUserRequest{Name: "Bob"})
 	do.Must(t, kms.OpCreateUser, &kms.CreateUserRequest{Name: "eve", Path: "/ops/"})
@@ -134,7 +134,7 @@ func TestDenyOfAMissingPrincipalIsRefused(t *testing.T) {
 }
 
 func TestTokenLimitsItsSession(t *testing.T) {
-	w, _ := st.NewestWorld(t, st.Options{})
+	w, _ := st.AliceWorld(t, st.Options{})
 	issuer := oidctest.New(t)
 	w.TrustIssuer(t, issuer)
 	w.NewRole(t, "jobs", st.WebTrust(st.AliceID, issuer.URL(), "{}"), "")

@@ -23,8 +23,6 @@ func TestAccountAliases(t *testing.T) {
 			t.Errorf("the aliases are %q, want %q", got, want)
 		}
 	}
-	servicetest.Want(t, "a cluster that can return to release 1", make(w.Alice, "shop"), kms.CodeLevelNotTaken)
-	w.Cluster.TakeLevel()
 	aliases(w.Alice)
 	for _, wrong := range []string{"ab", "Shop", "-shop", "shop-", "sh--op", "sh op", strings.Repeat("a", 64)} {
 		servicetest.Want(t, wrong, make(w.Alice, wrong), kms.CodeValidation)

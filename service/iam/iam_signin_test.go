@@ -9,7 +9,7 @@ import (
 )
 
 func TestAClientSecretEndsWithItsProviderAndIsWipedBySealing(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	for _, name := range []string{"kept.example", "deleted.example"} {
 		w.Must(t, w.Alice, kms.OpCreateOIDCProvider,
 			&kms.CreateOIDCProviderRequest{URL: "https://" + name, ClientSecret: "hush"})

@@ -176,7 +176,7 @@ func TestUpdateIsReplacement(t *testing.T) {
 }
 
 func TestEachSettingOfAnIssuerIsUpdatedByItself(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	issuer := oidctest.New(t)
 	arn := w.TrustIssuer(t, issuer)
 	for field, q := range map[string]kms.UpdateOIDCProviderRequest{

@@ -101,7 +101,7 @@ func TestWebIdentityClaims(t *testing.T) {
 		&kms.CreateKeyRequest{})
 	servicetest.Want(t, "create a key", err, "")
 	w.Must(t, w.Alice, kms.OpDeleteOIDCProvider, &kms.ProviderRequest{Provider: provider})
-	servicetest.Want(t, "the session lives on", servicetest.WhoAmI(w.Node, s), "")
+	servicetest.Want(t, "the session ends", servicetest.WhoAmI(w.Node, s), kms.CodeUnauthenticated)
 	_, err = w.Login(w.Node, "pod", issuer.Token(pod))
 	servicetest.Want(t, "without the provider", err, kms.CodeInvalidIdentityToken)
 	if servicetest.ContainsSecret(w.Lines(), issuer.Token(pod)) ||

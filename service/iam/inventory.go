@@ -15,7 +15,6 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -29,9 +28,6 @@ const maxInventory = 1000
 // creatorOf returns the value for a new credential's CreatedBy: the caller's links, in hexadecimal. A session of
 // unknown origin adds "?".
 func creatorOf(r *gate.Request) string {
-	if !r.View.Taken(level.Suspensions) {
-		return ""
-	}
 	all := paging.Each(r.View.CallerLinks(r.Principal), func(l auth.Link) string {
 		return hex.EncodeToString(l.Record[:])
 	})
@@ -285,7 +281,7 @@ func (v *inventory) notTraced() (all []string) {
 		}
 	}
 	view := v.r.View
-	taken, _ := view.State().Get(fsm.KindLevel, fsm.LevelID(level.Suspensions.Level))
+	taken, _ := view.State().Get(fsm.KindLevel, fsm.LevelID(5)) // It added the origins of sessions.
 	older := slices.ContainsFunc(view.Identities(v.r.Scope.Account, kms.TypeRole, "", math.MaxInt),
 		func(i *catalog.Identity) bool { return i.Created < taken.Stamp })
 	if i := v.target.identity; i != nil && i.Type != kms.TypeRoot {

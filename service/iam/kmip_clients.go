@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -109,7 +108,7 @@ func checkKMIPSubject(r *gate.Request, i *kms.Identity, cert *x509.Certificate) 
 				"'lockstep kmip client list'.", sum)
 		}
 	}
-	return r.View.RequireLevel(level.KMIPCertificates)
+	return nil
 }
 
 // rememberRevoked adds those of a client's former certificates that it has lost to its revoked ones.
@@ -127,9 +126,6 @@ func createKMIPClient(r *gate.Request, q *kms.CreateKMIPClientRequest) (*gate.Ch
 	i := &kms.Identity{Name: q.Name, Path: kmipPath, KMIP: &kms.KMIPClient{Scope: q.Scope},
 		Inline: map[string]string{kmipPolicy: kmipDocument(r, q.Scope)}}
 	if err := allowKMIPScope(r, i); err != nil {
-		return nil, err
-	}
-	if err := r.View.RequireLevel(level.KMIP); err != nil {
 		return nil, err
 	}
 	if err := pin(r, i, q.Certificate); err != nil {
@@ -175,9 +171,7 @@ func revokeKMIPClient(r *gate.Request, q *kms.RevokeKMIPClientRequest) (*gate.Ch
 			return kms.Errorf(kms.CodeNotFound, "Nothing was revoked, because %s is not a valid certificate of the "+
 				"client %s: see 'lockstep kmip client list'.", kms.Printable(q.Keep), i.Name)
 		}
-		if r.View.Taken(level.KMIPCertificates) {
-			rememberRevoked(i.KMIP, former)
-		}
+		rememberRevoked(i.KMIP, former)
 		return nil
 	})
 }

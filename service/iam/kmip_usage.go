@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -99,7 +98,7 @@ func writeCertificateUses(ctx context.Context, r *gate.Request) error {
 		i, err := r.View.Identity(e.Account, kms.IdentityKey(kms.TypeUser, e.Client))
 		if errors.Is(err, catalog.ErrNotFound) || err == nil && !i.KMIP.Knows(e.SHA256) {
 			r.View.CertificateEvents().Forget(e)
-		} else if r.View.Taken(level.KMIPCertificates) {
+		} else {
 			accounts[e.Account] = true
 		}
 	}

@@ -34,7 +34,7 @@ func TestEndedTokenIsNotRenewed(t *testing.T) {
 		"no longer renewable":      {time.Minute, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, _ := st.NewestWorld(t, st.SessionOptions)
+			w, _ := st.AliceWorld(t, st.SessionOptions)
 			root := w.As(w.Root)
 			trust := st.Policy(`{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity",` +
 				`"Principal":{"Federated":"auth/approle"}}`)
@@ -73,7 +73,7 @@ func TestBackoffOfWrongSecretIDs(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				o := st.SessionOptions
 				o.Backoff = limit.NewBackoff(limit.BackoffConfig{Free: 1, First: time.Second, Longest: time.Minute})
-				w, _ := st.NewestWorld(t, o)
+				w, _ := st.AliceWorld(t, o)
 				root := w.As(w.Root)
 				trust := st.Policy(`{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity",` +
 					`"Principal":{"Federated":"auth/approle"}}`)
@@ -101,7 +101,7 @@ func TestBackoffOfWrongSecretIDs(t *testing.T) {
 }
 
 func TestCertificateLoginNeedsAValidCertificate(t *testing.T) {
-	w, alice := st.NewestWorld(t, st.SessionOptions)
+	w, alice := st.AliceWorld(t, st.SessionOptions)
 	now := st.SessionOptions.Now()
 	ca := st.NewIssuingCA(t, now)
 	w.NewRole(t, "shop", st.AnchorTrust("a", ""), "")

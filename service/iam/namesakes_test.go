@@ -15,8 +15,6 @@ import (
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-const levelOfRelease9 = 6
-
 // estate is what Alice gives to the user ann of some account: one key by its policy, one by a grant, and a role.
 type estate struct {
 	*leaver
@@ -25,11 +23,8 @@ type estate struct {
 	byPolicy, byGrant string
 }
 
-func newEstate(t *testing.T, level uint32, account string) *estate {
-	w := st.NewWorld(t, st.Options{})
-	for w.State().Level() < level {
-		w.TakeLevel()
-	}
+func newEstate(t *testing.T, taken uint32, account string) *estate {
+	w := st.NewWorldAt(t, taken, st.Options{})
 	e := &estate{leaver: &leaver{World: w, t: t}, owner: w.Alice, arn: st.IAMARN(account, "user/ann"),
 		byPolicy: st.KeyARN(w.CreateKey(w.Alice)), byGrant: st.KeyARN(w.CreateKey(w.Alice))}
 	if account == st.BobID {
@@ -119,7 +114,7 @@ func (e *estate) finalize() {
 const everything = "policy grant role"
 
 func TestAccessDoesNotPassToANamesake(t *testing.T) {
-	for _, written := range []uint32{levelOfRelease9, level.Newest} {
+	for _, written := range []uint32{level.Floor, level.Newest} {
 		for _, account := range []string{st.AliceID, st.BobID} {
 			for _, grantName := range []string{"", "named"} {
 				t.Run(fmt.Sprint(written, account, grantName), func(t *testing.T) {
@@ -158,7 +153,7 @@ func TestAccessDoesNotPassToANamesake(t *testing.T) {
 }
 
 func TestANameBindsToItsFirstHolder(t *testing.T) {
-	for _, written := range []uint32{levelOfRelease9, level.Newest} {
+	for _, written := range []uint32{level.Floor, level.Newest} {
 		e := newEstate(t, written, st.BobID)
 		e.give("")
 		e.finalize()
@@ -177,7 +172,7 @@ func TestANameBindsToItsFirstHolder(t *testing.T) {
 }
 
 func TestDeletionsBeforeTheUpgrade(t *testing.T) {
-	e := newEstate(t, levelOfRelease9, st.AliceID)
+	e := newEstate(t, level.Floor, st.AliceID)
 	e.hire()
 	e.give("")
 	e.fire()
@@ -185,7 +180,7 @@ func TestDeletionsBeforeTheUpgrade(t *testing.T) {
 	e.finalize()
 	e.wantAccess("as a namesake that existed at the upgrade", everything)
 
-	e = newEstate(t, levelOfRelease9, st.AliceID)
+	e = newEstate(t, level.Floor, st.AliceID)
 	e.hire()
 	e.give("")
 	e.fire()
@@ -196,7 +191,7 @@ func TestDeletionsBeforeTheUpgrade(t *testing.T) {
 }
 
 func TestOldKeyPolicyAwaitsNobodyOfItsAccount(t *testing.T) {
-	e := newEstate(t, levelOfRelease9, st.AliceID)
+	e := newEstate(t, level.Floor, st.AliceID)
 	e.hire()
 	e.PutKeyPolicy(t, e.byPolicy, e.keyPolicy())
 	e.fire()
@@ -224,7 +219,7 @@ func TestAnEditKeepsTheBindingsOfOtherAccounts(t *testing.T) {
 }
 
 func TestRolesAndSessionsAreBoundButDenialsAreNot(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	root, arn := st.IAMARN(st.AliceID, "root"), st.IAMARN(st.AliceID, "role/app")
 	session := "arn:aws:sts::" + st.AliceID + ":assumed-role/app/session"
 	w.NewRole(t, "app", st.TrustPolicy(root), "")
@@ -260,7 +255,7 @@ func TestRolesAndSessionsAreBoundButDenialsAreNot(t *testing.T) {
 }
 
 func TestUniqueIDsInWrites(t *testing.T) {
-	e := newEstate(t, levelOfRelease9, st.AliceID)
+	e := newEstate(t, level.Floor, st.AliceID)
 	live := e.hire()
 	put := func(statement string) error {
 		_, err := e.Do(e.Alice, kms.OpPutKeyPolicy,
@@ -299,7 +294,7 @@ func TestANamesakeNeitherManagesNorRetires(t *testing.T) {
 }
 
 func TestADeletedNameIsKeptOnlyWhileAPolicyNeedsIt(t *testing.T) {
-	for written, wantKept := range map[uint32]bool{levelOfRelease9: true, level.Newest: false} {
+	for written, wantKept := range map[uint32]bool{level.Floor: true, level.Newest: false} {
 		e := newEstate(t, written, st.BobID)
 		e.hire()
 		e.give("")
@@ -364,7 +359,7 @@ func TestDenyByTheUniqueIDOfAnotherAccount(t *testing.T) {
 }
 
 func TestATokenIsNoName(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	_, err := do(kms.OpCreateUser, &kms.CreateUserRequest{Name: w.Alice.AccessKeyID + "." + w.Alice.Secret})
 	st.Want(t, "creating", err, kms.CodeValidation)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/builtin"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -102,20 +101,8 @@ func requirePolicyExists(r *gate.Request, arn string) error {
 	if err := parsePolicyARN(r, "policyArn", arn); err != nil {
 		return err
 	}
-	if err := requireLevelOfPolicy(r, arn); err != nil {
-		return err
-	}
 	_, err := r.View.PolicyByARN(r.Scope.Account, arn)
 	return gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
-}
-
-// requireLevelOfPolicy keeps a built-in policy from being named while a node might not know it. Such a node would deny
-// everything to whoever has the policy.
-func requireLevelOfPolicy(r *gate.Request, arn string) error {
-	if builtin.WithARN(r.Partition, arn) == nil {
-		return nil
-	}
-	return r.View.RequireLevel(level.BuiltinPolicies)
 }
 
 func checkCreatePolicy(r *gate.Request, q *kms.CreatePolicyRequest) error {

@@ -12,7 +12,6 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -119,9 +118,6 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	p.Schema, p.Account, p.Created = 1, r.Scope.Account, r.LogNow()
 	arn := p.ARN(r.Partition)
 	if err := allowCreate(r, arn, p.Tags); err != nil {
-		return nil, err
-	}
-	if err := allowSignInSettings(r, p); err != nil {
 		return nil, err
 	}
 	r.NoteResource(arn, providerType(p.Type))
@@ -250,17 +246,6 @@ func checkSignInSettings(r *gate.Request, secret kms.SensitiveString, scope stri
 	return nil
 }
 
-// allowSignInSettings checks that every node can read the provider's record.
-func allowSignInSettings(r *gate.Request, p *kms.Provider) error {
-	if oidc.IsName(p.URL) && checkOIDC(r, &kms.Provider{URL: p.URL}) != nil {
-		return r.View.RequireLevel(level.RoleLogins)
-	}
-	if len(p.ClientSecret) == 0 && p.Scope == "" {
-		return nil
-	}
-	return r.View.RequireLevel(level.SignInSettings)
-}
-
 // validateCABundle rejects a new bundle of CA certificates that contains a damaged certificate, which would otherwise
 // be skipped silently.
 func validateCABundle(pems string) error {
@@ -353,10 +338,7 @@ func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change
 			p.ClientSecret = kms.Sensitive(*q.ClientSecret)
 		}
 		p.Scope = *cmp.Or(q.Scope, &p.Scope)
-		if err := checkOIDC(r, p); err != nil {
-			return err
-		}
-		return allowSignInSettings(r, p)
+		return checkOIDC(r, p)
 	})
 }
 

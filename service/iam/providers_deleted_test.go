@@ -12,9 +12,9 @@ import (
 )
 
 func TestDeletingAProviderEndsItsSessions(t *testing.T) {
-	// The sessions of the lowest level have no link to their provider, like those of release 9.
-	for _, issuedAt := range []uint32{level.Suspensions.Level - 1, levelOfRelease9, level.Newest} {
-		l := newLeaver(t, issuedAt)
+	// The sessions of release 4 have no link to their provider, like those of release 9.
+	for release, taken := range map[int]uint32{4: level.Floor, 9: level.Floor, 10: level.Newest} {
+		l := newLeaverAt(t, taken)
 		issuer := oidctest.New(t)
 		provider := &kms.ProviderRequest{Provider: strings.TrimPrefix(issuer.URL(), "https://")}
 		l.TrustIssuer(t, issuer)
@@ -24,10 +24,7 @@ func TestDeletingAProviderEndsItsSessions(t *testing.T) {
 			st.Want(t, "login", err, "")
 			return s
 		}
-		old := logIn()
-		for l.State().Level() < levelOfRelease9 {
-			l.TakeLevel()
-		}
+		old := l.issuedBy(release, logIn())
 		chained := l.in(old, kms.OpAssumeRole, assumeRequest(st.AliceID, "first")).(*kms.SessionAnswer)
 		bystander, _ := l.chain(l.ann)
 
@@ -47,7 +44,7 @@ func TestDeletingAProviderEndsItsSessions(t *testing.T) {
 }
 
 func TestDroppedTags(t *testing.T) {
-	l := newLeaver(t, levelOfRelease9)
+	l := newLeaverAt(t, level.Floor)
 	issuer := oidctest.New(t)
 	l.TrustIssuer(t, issuer)
 	trust := st.WebTrust(st.AliceID, issuer.URL(), `{"StringLike":{"ISSUER:sub":"*"}}`)
@@ -78,5 +75,19 @@ func TestDroppedTags(t *testing.T) {
 	st.Want(t, "without tags", logIn(nil), "")
 	if got := named(); got != nil {
 		t.Errorf("got %v, want no role after the write", got)
+	}
+}
+
+func TestAChangeFollowsTheLevelThoughItsNodeLags(t *testing.T) {
+	w := st.NewWorldAt(t, level.Floor, st.Options{})
+	issuer := oidctest.New(t)
+	w.TrustIssuer(t, issuer)
+	w.Lag(true)
+	w.TakeLevel()
+	w.NewRole(t, "web", st.WebTrust(st.AliceID, issuer.URL(), `{"StringLike":{"ISSUER:sub":"*"}}`), "")
+
+	role, err := w.Catalog.View().Identity(st.AliceID, kms.IdentityKey(kms.TypeRole, "web"))
+	if err != nil || !role.StrictTags {
+		t.Errorf("got %+v, %v, want a role of level 10", role, err)
 	}
 }

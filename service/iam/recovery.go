@@ -7,7 +7,6 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -77,9 +76,6 @@ func replaceRootKeys(r *gate.Request, account string, shares []string, id string
 
 // endRootSessions ends the sessions that are derived from the root, as a suspension that is lifted at once would.
 func endRootSessions(r *gate.Request, c *gate.Change, root *catalog.Identity) error {
-	if !r.View.Taken(level.Suspensions) { // A lost key must be replaceable at any level.
-		return nil
-	}
 	ids := r.View.IDs()
 	ref := ids.Suspension(root.Account, "", root.Key())
 	old, _ := r.View.Suspension(ref) // An unreadable record is replaced.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -27,10 +26,6 @@ func revoke(r *gate.Request, s *auth.Session, answer any) (*gate.Change, error) 
 	remedy := "'lockstep role revoke-sessions " + cmp.Or(s.Role, "ROLE") + "' revokes all sessions of its role"
 	if s.OfKey != "" {
 		remedy = "running 'lockstep access-key deactivate' on " + s.OfKey + " revokes all sessions of that access key"
-	}
-	if err := r.View.RequireLevel(level.RevokedSessions); err != nil {
-		return nil, kms.Errorf(kms.CodeLevelNotTaken, "the token was not revoked; %s. %s", remedy,
-			kms.AsError(err).Message)
 	}
 	ref := r.View.IDs().Revocations(s.Account, auth.RevocationList(s.AccessKeyID))
 	list, err := r.View.Revoked(ref)

@@ -17,7 +17,7 @@ import (
 )
 
 func newRevokingWorld(t *testing.T) *servicetest.World {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	return w
 }
 
@@ -105,13 +105,11 @@ func TestRevocationsAreBoundedAndExpire(t *testing.T) {
 	sweep(75*time.Minute, 0)
 }
 
-func TestANodeThatLagsBehindTheLevelChangesNothingForARevokedSession(t *testing.T) {
+func TestALaggingNodeChangesNothingForARevokedSession(t *testing.T) {
 	w := servicetest.NewWorld(t, servicetest.Options{})
-	w.TakeLevel()
 	s := w.SessionToken(t, w.Alice, nil)
 	lagging := w.Cluster.Node(servicetest.Options{})
 	lagging.Lag(true)
-	w.TakeLevel()
 	servicetest.Want(t, "revoking", revoke(w.Node, s.SessionToken), "")
 	_, err := servicetest.DoWithProof(lagging, servicetest.Bearer(s.SessionToken), kms.OpCreateKey,
 		&kms.CreateKeyRequest{})

@@ -10,10 +10,11 @@ import (
 	"time"
 	"unicode/utf8"
 
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
+
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -116,11 +117,11 @@ func parseSessionPolicy(r *gate.Request, member, text string) error {
 
 // parseRole returns the account and the role name in a role's ARN.
 func parseRole(r *gate.Request, arn string) (account, name string, err error) {
-	p := strings.SplitN(arn, ":", 6)
-	if len(p) == 6 && p[0] == "arn" && p[1] == r.Partition && p[2] == "iam" && p[3] == "" &&
-		validate.AccountID(p[4]) == nil && strings.HasPrefix(p[5], "role/") {
+	p, err := awsarn.Parse(arn)
+	if err == nil && p.Partition == r.Partition && p.Service == "iam" && p.Region == "" &&
+		validate.AccountID(p.AccountID) == nil && strings.HasPrefix(p.Resource, "role/") {
 		if name = policyNameOf(arn); role.nameShape.CheckText("roleArn", name) == nil {
-			return p[4], name, nil
+			return p.AccountID, name, nil
 		}
 	}
 	return "", "", kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a role.", kms.Printable(arn))
@@ -197,9 +198,6 @@ func inheritTransitiveTags(r *gate.Request, q kms.AssumeRoleRequest) (*kms.Assum
 		}
 		q.Tags, q.TransitiveTagKeys = tags, slices.Concat(s.Transitive, q.TransitiveTagKeys)
 	}
-	if len(q.TransitiveTagKeys) > 0 {
-		return &q, r.View.RequireLevel(level.SessionTags)
-	}
 	return &q, nil
 }
 
@@ -257,9 +255,6 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	}
 	notAfter := s.Expires
 	for _, arn := range w.policies {
-		if err := requireLevelOfPolicy(r, arn); err != nil {
-			return nil, err
-		}
 		if r.Principal.Account != i.Account || r.Principal.Type == auth.TypeWebIdentity {
 			// Skip the check for a caller from outside the account, who must not learn which policies exist. A session
 			// policy that does not exist grants no permissions.
@@ -317,9 +312,7 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 				"node has expired. Sessions from such a node are valid only until its lease expires.").
 				RetryIn(time.Second)
 		}
-		if r.View.Taken(level.Sites) {
-			s.NotAfter = leaseEnd
-		}
+		s.NotAfter = leaseEnd
 	}
 	if s.Expires = end; len(s.Parents) > 0 {
 		s.Born = now

@@ -10,7 +10,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -109,7 +108,7 @@ func (stage loginStage) seal(r *gate.Request, s *webSession, challenge string) (
 	if err != nil {
 		return nil, err
 	}
-	if name := r.Principal.Origin.Name; r.View.Taken(level.Suspensions) && name != strings.ToLower(c.Person) {
+	if name := r.Principal.Origin.Name; name != strings.ToLower(c.Person) {
 		plain = append(plain, name...)
 	}
 	sealed, err := r.View.SealToken(stage.purpose, []byte(challenge), plain)

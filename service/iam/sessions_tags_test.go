@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -20,10 +21,10 @@ func taggingTrustPolicy(issuer, condition string) kms.PolicyDocument {
 }
 
 // TestTagsOfTokens checks that a token's tags become session tags if the trust policy allows that. If the policy does
-// not mention tags, or some node does not support them, the login succeeds without tags and logs the reason.
+// not mention tags and predates level 10, the login succeeds without tags and logs the reason.
 func TestTagsOfTokens(t *testing.T) {
 	log := servicetest.NewLogCapture()
-	w := newWorld(t, servicetest.Options{Logger: slog.New(log)})
+	w := servicetest.NewWorldAt(t, level.Floor, servicetest.Options{Logger: slog.New(log)})
 	issuer := oidctest.New(t)
 	w.TrustIssuer(t, issuer)
 	key := w.CreateKey(w.Alice)
@@ -65,13 +66,8 @@ func TestTagsOfTokens(t *testing.T) {
 		}
 		return n
 	}
-	login("before the level", "tagged", token(red), "", "")
-	if leftOut() != 1 {
-		t.Error("before the level: not logged")
-	}
-	w.TakeLevel()
 	login("a policy that does not speak of tags", "plain", token(red), "", "")
-	if leftOut() != 2 {
+	if leftOut() != 1 {
 		t.Error("left out without a word")
 	}
 	login("tagged", "tagged", token(red), "", kms.CodeAccessDenied)
@@ -91,7 +87,7 @@ func TestTagsOfTokens(t *testing.T) {
 		login(what, "tagged", bad, kms.CodeAccessDenied, "")
 		login(what+", where tags do not count", "plain", bad, "", "")
 	}
-	if leftOut() != 10 {
+	if leftOut() != 9 {
 		t.Errorf("%d lines", leftOut())
 	}
 
@@ -128,7 +124,6 @@ func TestTagsOfTokens(t *testing.T) {
 	}
 }
 
-// TestTransitiveTagKeys checks that AssumeRole accepts transitive tags once every node supports them.
 func TestTransitiveTagKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	role := w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
@@ -138,9 +133,7 @@ func TestTransitiveTagKeys(t *testing.T) {
 		return err
 	}
 	team := map[string]string{"Team": "red"}
-	servicetest.Want(t, "tags before the level", ask(team), "")
-	servicetest.Want(t, "before the level", ask(team, "Team"), kms.CodeLevelNotTaken)
-	w.TakeLevel()
+	servicetest.Want(t, "tags", ask(team), "")
 	servicetest.Want(t, "transitive", ask(team, "Team"), "")
 	servicetest.Want(t, "of no tag", ask(team, "Cost"), kms.CodeInvalidTag)
 	servicetest.Want(t, "without tags", ask(nil, "Team"), kms.CodeInvalidTag)

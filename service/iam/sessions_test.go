@@ -400,7 +400,7 @@ func TestSessionsEnd(t *testing.T) {
 				&kms.DeleteAccessKeyRequest{Name: "u", AccessKeyID: w.accessKeyOf(t, "u")})
 			w.Must(t, w.Alice, kms.OpDeleteUserPolicy, &kms.DeleteInlinePolicyRequest{Name: "u", PolicyName: "p"})
 			w.Must(t, w.Alice, kms.OpDeleteUser, &kms.IdentityRequest{Name: "u"})
-		}, "", kms.CodeUnauthenticated},
+		}, kms.CodeUnauthenticated, kms.CodeUnauthenticated},
 	}
 	for _, row := range rows {
 		t.Run(row.what, func(t *testing.T) {

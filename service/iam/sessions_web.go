@@ -12,7 +12,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -153,9 +152,6 @@ func allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*we
 func ignoredTagsReason(r *gate.Request, i *catalog.Identity) string {
 	if !i.StrictTags && !r.Principal.NamedIn(i.TrustPolicy(), tagSessionAction) {
 		return "The trust policy has no statement that allows " + tagSessionAction + " to the issuer's tokens."
-	}
-	if err := r.View.RequireLevel(level.SessionTags); err != nil {
-		return kms.AsError(err).Message
 	}
 	return ""
 }

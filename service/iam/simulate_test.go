@@ -413,7 +413,7 @@ func TestSimulationsKnowWhatTheyAreGiven(t *testing.T) {
 }
 
 func TestSimulatingAMissingRole(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	w.NewUser(t, "u", "")
 	q := &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/u"),
 		Action: "sts:AssumeRole", Resource: servicetest.IAMARN(servicetest.AliceID, "role/missing")}

@@ -40,10 +40,6 @@ func suspendAccess(r *gate.Request, q *kms.AccessRequest) (*gate.Change, error) 
 			"create another with 'lockstep access-key create --root', delete the old one, and run "+
 			"'lockstep role revoke-sessions' for the roles that it may have assumed.")
 	}
-	if err := r.View.RequireLevel(level.Suspensions); err != nil {
-		return nil, kms.Errorf(kms.CodeLevelNotTaken, "Nothing was suspended. %s Until then, use 'lockstep "+
-			"access-key deactivate' and 'lockstep role revoke-sessions'.", kms.AsError(err).Message)
-	}
 	if scope := r.View.IDs().SuspensionsOf(r.Scope.Account); !r.View.Has(t.ref(r)) {
 		if err := r.RequireBelow(scope, limits.Suspensions, "The account"); err != nil {
 			return nil, err
@@ -63,9 +59,6 @@ func nextGeneration(r *gate.Request, s kms.Suspension) int64 { return max(s.Gene
 func resumeAccess(r *gate.Request, q *kms.AccessRequest) (*gate.Change, error) {
 	t, err := findTarget(r, q)
 	if err != nil {
-		return nil, err
-	}
-	if err := r.View.RequireLevel(level.Suspensions); err != nil {
 		return nil, err
 	}
 	s, err := r.View.Suspension(t.ref(r))
@@ -111,9 +104,6 @@ func endDerivedSessions(r *gate.Request, c *gate.Change, i *kms.Identity) error 
 // endSessions raises the generation of a name that is being deleted. The parameter id is that of a user or role. The
 // record belongs to no scope, so that deletions neither need nor use up the room for suspensions.
 func endSessions(r *gate.Request, c *gate.Change, s *kms.Suspension, id string) error {
-	if !r.View.Taken(level.Suspensions) {
-		return nil
-	}
 	ref := r.View.IDs().Suspension(s.Account, s.Issuer, s.Name)
 	old, _ := r.View.Suspension(ref) // An unreadable record is replaced.
 	s.Schema, s.Generation = 1, nextGeneration(r, old)
@@ -125,9 +115,6 @@ func endSessions(r *gate.Request, c *gate.Change, s *kms.Suspension, id string) 
 
 // releaseName ends the suspension of a name whose identity is being created. Its sessions remain revoked.
 func releaseName(r *gate.Request, c *gate.Change, i *kms.Identity) error {
-	if !r.View.Taken(level.Suspensions) {
-		return nil
-	}
 	ref := r.View.IDs().Suspension(i.Account, "", i.Key())
 	s, err := r.View.Suspension(ref)
 	if err != nil || s.Since == 0 {

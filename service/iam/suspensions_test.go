@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/iam"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -22,11 +23,10 @@ type leaver struct {
 	ann st.Credentials
 }
 
-func newLeaver(t *testing.T, level uint32) *leaver {
-	w := st.NewWorld(t, st.Options{})
-	for w.State().Level() < level {
-		w.TakeLevel()
-	}
+func newLeaver(t *testing.T) *leaver { return newLeaverAt(t, level.Newest) }
+
+func newLeaverAt(t *testing.T, taken uint32) *leaver {
+	w := st.NewWorldAt(t, taken, st.Options{})
 	for _, name := range []string{"first", "second"} {
 		w.NewRole(t, name, st.TrustPolicy(st.IAMARN(st.AliceID, "root")), st.AllowAll)
 	}
@@ -64,6 +64,27 @@ func (l *leaver) want(code kms.Code, sessions ...*kms.SessionAnswer) {
 	}
 }
 
+// issuedBy returns a session without the fields that an earlier release did not know.
+func (l *leaver) issuedBy(release int, a *kms.SessionAnswer) *kms.SessionAnswer {
+	l.t.Helper()
+	view := l.Catalog.View()
+	opened, ok := view.Session(string(a.SessionToken))
+	if !ok {
+		l.t.Fatalf("the token of %s does not open", a.AssumedRoleARN)
+	}
+
+	s := *opened
+	if release < 6 {
+		s.Via = nil
+	}
+	if release < 5 {
+		s.Origin, s.Links = nil, nil
+	}
+	token, err := view.SealSession(&s)
+	st.Want(l.t, "sealing", err, "")
+	return &kms.SessionAnswer{SessionToken: kms.SensitiveString(token), AssumedRoleARN: a.AssumedRoleARN}
+}
+
 func (l *leaver) deleteAnn() {
 	l.Must(l.t, l.Alice, kms.OpDeleteAccessKey,
 		&kms.DeleteAccessKeyRequest{Name: "ann", AccessKeyID: l.ann.AccessKeyID})
@@ -74,7 +95,7 @@ func (l *leaver) deleteAnn() {
 }
 
 func TestEachSuspensionEndsEarlierSessions(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	bystander := l.Assume(t, l.Alice, assumeRequest(st.AliceID, "second"))
 	for _, name := range []string{"ann", "ANN", "role/first", "first"} { // The clock stands still.
 		first, second := l.chain(l.ann)
@@ -93,7 +114,7 @@ func TestEachSuspensionEndsEarlierSessions(t *testing.T) {
 
 func TestDeletingAUserEndsItsRoleSessions(t *testing.T) {
 	for _, suspendFirst := range []bool{true, false} {
-		l := newLeaver(t, fsm.NewestLevel)
+		l := newLeaver(t)
 		first, second := l.chain(l.ann)
 		bystander := l.Assume(t, l.Alice, assumeRequest(st.AliceID, "second"))
 		if suspendFirst {
@@ -113,14 +134,14 @@ func TestDeletingAUserEndsItsRoleSessions(t *testing.T) {
 }
 
 func TestDeletingAnAccessKeyEndsNoRoleSession(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	first, second := l.chain(l.ann)
 	l.Must(t, l.Alice, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "ann", AccessKeyID: l.ann.AccessKeyID})
 	l.want("", first, second)
 }
 
 func TestDeletingARoleEndsTheRestOfItsChains(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	_, chained := l.chain(l.ann)
 	direct := l.Assume(t, l.ann, assumeRequest(st.AliceID, "second"))
 
@@ -134,10 +155,14 @@ func TestDeletingARoleEndsTheRestOfItsChains(t *testing.T) {
 
 // Release 9 left the sessions of a deleted user valid.
 func TestSuspendingADeletedUser(t *testing.T) {
-	l := newLeaver(t, level.Suspensions.Level-1)
+	l := newLeaver(t)
 	first, _ := l.chain(l.ann)
+	first = l.issuedBy(4, first)
 	l.deleteAnn()
-	l.TakeLevel()
+	ref := l.Catalog.View().IDs().Suspension(st.AliceID, "", kms.IdentityKey(kms.TypeUser, "ann"))
+	ended, err := l.Catalog.View().Delete(ref, &kms.Suspension{Schema: 1})
+	st.Want(t, "removing the record that ends the sessions", err, "")
+	l.Commit(&fsm.Txn{ID: st.NewTxnID(), Event: "test.deleted", Based: l.Cluster.Now(), Writes: []fsm.Write{ended}})
 
 	l.want("", first)
 	l.Must(t, l.Alice, kms.OpSuspendAccess, &kms.AccessRequest{Name: "user/ann", Deleted: true})
@@ -145,7 +170,7 @@ func TestSuspendingADeletedUser(t *testing.T) {
 }
 
 func TestSuspendRefusals(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	l.NewUser(t, "first", "")
 	helpdesk := l.NewUser(t, "helpdesk", st.Permit("iam:SuspendAccess", st.IAMARN(st.AliceID, "user/*")))
 	for q, code := range map[kms.AccessRequest]kms.Code{
@@ -178,7 +203,7 @@ func TestSuspendRefusals(t *testing.T) {
 }
 
 func TestLaggingNodeCommitsNothingForASuspendedOrigin(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	_, session := l.chain(l.ann)
 	lagging := l.Cluster.Node(st.Options{})
 	lagging.Lag(true)
@@ -189,7 +214,7 @@ func TestLaggingNodeCommitsNothingForASuspendedOrigin(t *testing.T) {
 }
 
 func TestSuspendListsCredentialsCreatedForOthers(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	l.NewUser(t, "app", "")
 	l.Must(t, l.Alice, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "second", RoleID: new("id")})
 	_, session := l.chain(l.ann)
@@ -224,11 +249,12 @@ func TestSuspendListsCredentialsCreatedForOthers(t *testing.T) {
 }
 
 func TestSuspendNamesWhatPredatesLevel5(t *testing.T) {
-	l := newLeaver(t, 4)
-	l.NewUser(t, "app", "")
+	l := newLeaverAt(t, fsm.FirstLevel)
+	app := l.NewUser(t, "app", "")
+	l.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Credential(app.AccessKeyID) },
+		func(body any) { body.(*kms.Credential).CreatedBy = "" })
 	first, second := l.chain(l.ann)
-	l.WantRefused(t, "level 4", l.As(l.Alice), kms.OpSuspendAccess, &kms.AccessRequest{Name: "ann"},
-		kms.CodeLevelNotTaken)
+	first, second = l.issuedBy(4, first), l.issuedBy(4, second)
 	l.Advance(time.Second)
 	l.TakeLevel()
 	later := l.in(first, kms.OpAssumeRole, assumeRequest(st.AliceID, "second")).(*kms.SessionAnswer)
@@ -243,7 +269,7 @@ func TestSuspendNamesWhatPredatesLevel5(t *testing.T) {
 }
 
 func TestAuditRecordHidesTheNameOfAnotherAccountsOrigin(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	l.Must(t, l.Bob, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "guest",
 		AssumeRolePolicyDocument: st.TrustPolicy(st.IAMARN(st.AliceID, "root"))})
 	_, own := l.chain(l.ann)
@@ -258,7 +284,7 @@ func TestAuditRecordHidesTheNameOfAnotherAccountsOrigin(t *testing.T) {
 }
 
 func TestOnlyEndedSuspensionsAreSwept(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	for _, name := range []string{"ann", "first", "second"} {
 		l.access(kms.OpSuspendAccess, name)
 	}
@@ -284,7 +310,7 @@ func TestOnlyEndedSuspensionsAreSwept(t *testing.T) {
 
 // A rejoin can bring a suspension's record without the flag in the user's, and even without the user.
 func TestSuspensionRecordAloneStopsAUser(t *testing.T) {
-	l := newLeaver(t, fsm.NewestLevel)
+	l := newLeaver(t)
 	for _, name := range []string{"ann", "bea"} {
 		v := l.Catalog.View()
 		s := &kms.Suspension{Schema: 1, Account: st.AliceID, Name: kms.IdentityKey(kms.TypeUser, name), Since: 1}
@@ -298,7 +324,7 @@ func TestSuspensionRecordAloneStopsAUser(t *testing.T) {
 }
 
 func TestOnlyAnAuthorizedCallerLearnsTheOwnerOfAKey(t *testing.T) {
-	l := newLeaver(t, 5)
+	l := newLeaver(t)
 	for _, who := range []st.Credentials{l.Bob, l.NewUser(t, "guest", `{"Version":"2012-10-17","Statement":[
 		{"Effect":"Allow","Action":"iam:SuspendAccess","Resource":"arn:aws:iam::*:role/*"}]}`)} {
 		_, err := l.Node.Do(who, kms.OpSuspendAccess, &kms.AccessRequest{Name: l.ann.AccessKeyID})

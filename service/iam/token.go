@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -126,9 +125,6 @@ func createChild(r *gate.Request, q *ChildRequest) (any, error) {
 	case parent.Expires <= max(r.LogNow(), parent.Issued):
 		return nil, kms.Errorf(kms.CodeAccessDenied, "The session is about to expire: log in again.").
 			WithCause(gate.ErrSessionEnds)
-	}
-	if err := r.View.RequireLevel(level.RevokedSessions); err != nil {
-		return nil, err
 	}
 	return issueCredentials(r, parent.Child(), parent.Account, seconds, parent.Issued)
 }

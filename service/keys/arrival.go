@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -74,7 +73,7 @@ func (s survey) waitedOut(r *gate.Request, m kms.Material) bool {
 
 // StartWaiting returns the WaitingSince of a version that r adds to a key. It is 0 if the version need not wait.
 func StartWaiting(r *gate.Request) int64 {
-	if !r.NeedsTwoSites() && r.Sites().Count() < 2 || !r.View.Taken(level.WaitingVersions) {
+	if !r.NeedsTwoSites() && r.Sites().Count() < 2 {
 		return 0
 	}
 	return r.LogNow()

@@ -32,8 +32,6 @@ func newSited(t *testing.T) *sited {
 	w.sites = &servicetest.Sites{Others: []*servicetest.Site{w.b}}
 	o.Sites = w.sites
 	w.world = newWorld(t, o)
-	w.TakeLevel()
-	w.TakeLevel()
 	w.do, w.key = w.In(servicetest.FirstRegion), w.CreateKey(w.Alice)
 	return w
 }
@@ -317,27 +315,11 @@ func TestSettingsOfSites(t *testing.T) {
 		_, err := w.Do(w.Root, kms.OpPutSetting, &kms.PutSettingRequest{Name: name, Value: value})
 		servicetest.Want(t, name+" "+value, err, code)
 	}
-	w.TakeLevel()
-	put(kms.SettingSiteAwayAfter, "1h", kms.CodeLevelNotTaken)
-	w.TakeLevel()
 	put(kms.SettingSiteAwayAfter, "7d", "")
 	put(kms.SettingAcknowledgeSites, "2", kms.CodeInvalidState)
 	for _, value := range []string{"0", "3", "999ms", "8d", "default"} {
 		put(kms.SettingSiteAwayAfter, value, kms.CodeValidation)
 		put(kms.SettingAcknowledgeSites, value, kms.CodeValidation)
-	}
-}
-
-func TestAVersionWaitsThoughItsNodeLagsBehindTheLevel(t *testing.T) {
-	o := servicetest.Options{Sites: &servicetest.Sites{Others: []*servicetest.Site{{Name: "b", Away: time.Second}}}}
-	w := newWorld(t, o)
-	w.TakeLevel()
-	key := w.CreateKey(w.Alice)
-	w.Lag(true)
-	w.TakeLevel()
-	rotated := w.Must(t, w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key}).(*kms.KeyAnswer).Key
-	if !slices.Equal(rotated.WaitingVersions, []int{2}) {
-		t.Errorf("the versions %v wait, want version 2", rotated.WaitingVersions)
 	}
 }
 

@@ -16,7 +16,6 @@ func TestUsesByDay(t *testing.T) {
 	key := a.CreateKey(c.Root)
 	use := func(nodes ...*servicetest.Node) {
 		for _, n := range nodes {
-			// Otherwise the node may not know the level yet.
 			servicetest.Want(t, "catch up", n.CatchUp(t.Context()), "")
 			(&servicetest.World{Node: n}).Encrypt(t, c.Root, key, "x", nil)
 			servicetest.Want(t, "write", n.WriteUsage(t.Context()), "")
@@ -34,8 +33,6 @@ func TestUsesByDay(t *testing.T) {
 	}
 	use(a, a, b)
 	check("remembered", false, 3)
-	check("stored before the level", true)
-	c.TakeLevel()
 	c.Advance(24 * time.Hour)
 	use(a, b)
 	check("stored", true, 3, 2)

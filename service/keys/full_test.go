@@ -15,7 +15,7 @@ import (
 )
 
 func TestFullAccountDoesNotHoldUpTheScheduler(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	for range 3 {
 		do.Must(t, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: w.CreateKey(w.Alice)})
 	}
@@ -32,7 +32,7 @@ func TestFullAccountDoesNotHoldUpTheScheduler(t *testing.T) {
 }
 
 func TestDryRunsInAFullAccount(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeyBytes: 1}})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeyBytes: 1}})
 	grant := servicetest.GrantRequest(w.CreateKey(w.Alice))
 	grant.DryRun = true
 	_, err := w.Do(w.Alice, kms.OpCreateGrant, grant)
@@ -45,29 +45,28 @@ func TestDryRunsInAFullAccount(t *testing.T) {
 func TestDefaultLimitLeavesRoomAfterAnUpgrade(t *testing.T) {
 	const room = 8 // versions of 512 bytes
 	options := servicetest.Options{Limits: gate.Limits{MaxKeyBytes: room * 512, ExemptOldKeys: true}}
-	w := servicetest.NewWorld(t, options)
+	w := servicetest.NewWorldAt(t, fsm.FirstLevel, options)
 	do := w.As(w.Alice)
-	describe := func(key string, size int) error {
-		_, err := w.Do(w.Alice, kms.OpUpdateKeyDescription,
+	describe := func(n *servicetest.Node, key string, size int) error {
+		_, err := n.Do(w.Alice, kms.OpUpdateKeyDescription,
 			&kms.UpdateKeyDescriptionRequest{KeyID: key, Description: strings.Repeat("x", size)})
 		return err
 	}
+	unlimited := w.Cluster.Node(servicetest.Options{})
 	var key string
 	for range 3 {
 		key = w.CreateKey(w.Alice)
-		servicetest.Want(t, "a description before level 4", describe(key, 6000), "")
+		servicetest.Want(t, "a description before level 4", describe(unlimited, key, 6000), "")
 		do.Must(t, kms.OpCreateGrant, servicetest.GrantRequest(key))
 		do.Must(t, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/of-" + key, TargetKeyID: key})
 		do.Must(t, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key})
 	}
 	w.Advance(servicetest.Day)
-	for w.State().Level() < fsm.StorageLevel {
-		w.TakeLevel()
-	}
+	w.TakeLevel()
 	w.Advance(366 * servicetest.Day)
 	servicetest.Want(t, "three scheduled rotations", schedule.RunDue(t.Context(), w.Gate), "")
 
-	servicetest.Want(t, "a longer description of an old key", describe(key, 7000), kms.CodeLimitExceeded)
+	servicetest.Want(t, "a longer description of an old key", describe(w.Node, key, 7000), kms.CodeLimitExceeded)
 	policy := `{"Version":"2012-10-17","Statement":{"Sid":"` + strings.Repeat("x", 5000) +
 		`","Effect":"Allow","Principal":"*","Action":"kms:*","Resource":"*"}}`
 	_, err := w.Do(w.Alice, kms.OpPutKeyPolicy,

@@ -8,7 +8,8 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
+
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/policy"
@@ -74,10 +75,9 @@ func parsePrincipal(r *gate.Request, member, arn string) error {
 	if err := validate.Named("Principal").CheckLength(member, len(arn)); err != nil {
 		return err
 	}
-	p := strings.SplitN(arn, ":", 6)
-	if len(p) != 6 || p[0] != "arn" || p[1] != r.Partition || p[2] != "iam" && p[2] != "sts" || p[3] != "" ||
-		validate.AccountID(p[4]) != nil ||
-		p[5] == "" || !gate.IsAlphanumericOr(arn, "+=,.@:/_-") {
+	p, err := awsarn.Parse(arn)
+	if err != nil || p.Partition != r.Partition || (p.Service != "iam" && p.Service != "sts") || p.Region != "" ||
+		validate.AccountID(p.AccountID) != nil || p.Resource == "" || !gate.IsAlphanumericOr(arn, "+=,.@:/_-") {
 		return kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a principal.", kms.Printable(arn))
 	}
 	r.Note(member, arn)

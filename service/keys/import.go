@@ -11,7 +11,6 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -200,11 +199,6 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 		return nil, err
 	}
 	plain := secret.Bytes(record.Plain)
-	if material.IsLongMacKey(k.Spec, plain) {
-		if err := r.View.RequireLevel(level.LongMacKeys); err != nil {
-			return nil, err
-		}
-	}
 	id, err := importedID(r, k, plain)
 	if err != nil {
 		return nil, err

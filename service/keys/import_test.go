@@ -202,17 +202,12 @@ func TestImportOfEverySpec(t *testing.T) {
 	}
 }
 
-// Release 1 nodes would treat an HMAC key that is longer than its digest as damaged, so such a key can be imported only
-// once no release 1 node can return.
 func TestImportOfLongMacKeys(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	do := w.In("")
 	key := do.Must(t, kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: kms.HMAC256, KeyUsage: kms.GenerateVerifyMac,
 		Origin: kms.OriginExternal}).(*kms.KeyAnswer).Key.KeyID
 	c, plain := do.BeginImport(t, key), servicetest.RandomBytes(100)
-	w.WantRefused(t, "before the level is taken", do, kms.OpImportKeyMaterial, c.Request(t, plain),
-		kms.CodeLevelNotTaken)
-	w.TakeLevel()
 	c.Complete(t, plain)
 	mac := do.Must(t, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key, MacAlgorithm: kms.HMACSHA256,
 		Message: []byte(servicetest.Message)}).(*kms.GenerateMacAnswer).Mac
@@ -464,7 +459,6 @@ func TestExpiredMaterialIsNotUsed(t *testing.T) {
 
 func TestExpiredMaterialOpensNoSecret(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	w.TakeLevel()
 	do := w.In("")
 	key := w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	do.BeginImport(t, key).Complete(t, servicetest.RandomBytes(32), until(w.After(time.Hour)))

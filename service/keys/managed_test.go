@@ -261,7 +261,7 @@ func TestManagedKeysAreLimited(t *testing.T) {
 // Neither the limit on managed keys nor the limit on all keys keeps an account from storing its first secret.
 func TestKeyOfSecretsAlwaysHasItsPlace(t *testing.T) {
 	for _, maxKeys := range []uint64{64, 100} {
-		w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: maxKeys}})
+		w, do := servicetest.AliceWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: maxKeys}})
 		for i := range 64 {
 			w.DescribeAs(t, w.Alice, fmt.Sprintf("alias/aws/x%d", i))
 		}

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -73,18 +72,14 @@ func importVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *km
 	if err := addVaultVersion(r, k, changed, m, v); err != nil {
 		return err
 	}
-	symmetric, tooEarly := k.Spec == kms.SymmetricDefault, r.View.RequireLevel(level.TransitKeys)
-	if tooEarly != nil && (len(record.HMAC) > 0 || v.Convergent ||
-		!symmetric && (len(changed.Materials) > 1 || v.KDF != "")) {
-		return tooEarly
-	}
+	symmetric := k.Spec == kms.SymmetricDefault
 	transit := *cmp.Or(k.Transit, &kms.Transit{})
 	transit.Convergent = transit.Convergent || v.Convergent && symmetric
-	if k.Usage == kms.GenerateVerifyMac && tooEarly == nil {
+	if k.Usage == kms.GenerateVerifyMac {
 		transit.KeySize = max(len(record.Plain), len(record.HMAC))
 	}
 	// A type gives an RSA key both usages at the Vault door. A key that is in use keeps the one that was chosen for it.
-	if k.Spec.IsRSA() && !k.Moved() && tooEarly == nil {
+	if k.Spec.IsRSA() && !k.Moved() {
 		transit.Type = "rsa-" + strings.TrimPrefix(string(k.Spec), "RSA_")
 	}
 	if transit != (kms.Transit{}) {
@@ -120,9 +115,6 @@ func adoptMinVersions(k *catalog.Key, changed *kms.Key, v *kms.VaultImport) {
 // followMinVersions raises the minimum versions in a copy of k to Vault's, unless they were set here. It lowers none,
 // since neither release 3 nor a rejoin marks the minimums that it has raised.
 func followMinVersions(r *gate.Request, k *catalog.Key, changed *kms.Key, v *kms.VaultImport) error {
-	if err := r.View.RequireLevel(level.FollowingImports); err != nil {
-		return err
-	}
 	if !k.Moved() || k.Newest().Vault == nil || k.Transit != nil && k.Transit.OwnMinimums {
 		return kms.Errorf(kms.CodeInvalidState, "The key cannot be updated from Vault. Either it was not migrated "+
 			"from Vault, or it was later changed in Lockstep by a rotation or a new minimum version.")
@@ -157,9 +149,6 @@ func keepHMACKey(r *gate.Request, m *kms.Material, record *catalog.Material) err
 // addVaultVersion adds an imported Vault version to a key's materials. It never replaces material: if the key already
 // has that version, the imported material must be identical.
 func addVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Material, v *kms.VaultImport) error {
-	if err := r.View.RequireLevel(level.MovedKeys); err != nil {
-		return err
-	}
 	// Two versions may have the same bytes, but they must not share a record.
 	id := r.View.IDs().Hash("moved material", m.ID, strconv.Itoa(v.Version))
 	m.ID, m.Version, m.Vault = hex.EncodeToString(id[:]), uint32(v.Version), &kms.VaultForm{Cipher: v.Cipher, KDF: v.KDF}

@@ -26,9 +26,6 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	do, key := w.In(servicetest.FirstRegion), w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	c := do.BeginImport(t, key)
-	w.WantRefused(t, "at level 1", do, kms.OpImportKeyMaterial, c.Request(t, vaultMaterial, fromVault(3, "")),
-		kms.CodeLevelNotTaken)
-	w.TakeLevel()
 	id := c.Complete(t, vaultMaterial, fromVault(3, ""))
 	c.Complete(t, vaultMaterial, fromVault(2, ""))
 	do.Must(t, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
@@ -74,7 +71,7 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 // A permission that depends on the encryption context must not allow decrypting a ciphertext that was made without that
 // context.
 func TestMovedCiphertextProvesItsContext(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	key := w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	do.BeginImport(t, key).Complete(t, vaultMaterial, fromVault(3, ""))
 	decrypting := func(text, name, value string) *kms.DecryptRequest {
@@ -98,7 +95,7 @@ func TestMovedCiphertextProvesItsContext(t *testing.T) {
 }
 
 func TestMinimumVersionsFollowVaultUntilTheKeyIsChangedHere(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	importer := w.As(w.NewUser(t, "importer",
 		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:ImportKeyMaterial"}}`))
 	for _, change := range []func(key string){

@@ -12,7 +12,7 @@ import (
 )
 
 func TestShareHoldersAgreeToTheResetOfOneKey(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	key := do.NewKey(t, &kms.CreateKeyRequest{AliasName: "alias/a"}).KeyID
 	arn := servicetest.KeyARN(key)
 	do.Encrypt(t, servicetest.ManagedAlias)

@@ -17,7 +17,6 @@ import (
 // cancel the deletion, and nothing is destroyed until the state is released.
 func TestDeletionsOfARestoredState(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	w.TakeLevel()
 	kept, doomed := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	for _, key := range []string{kept, doomed} {
 		_, err := w.Do(w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
@@ -43,8 +42,6 @@ func TestDeletionsOfARestoredState(t *testing.T) {
 	_, err = w.Do(w.Alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: kept})
 	servicetest.Want(t, "cancelling after the day, in a restored state", err, "")
 
-	_, err = w.Do(w.Root, kms.OpReleaseRestored, &kms.Empty{})
-	servicetest.Want(t, "a release that has not agreed", err, kms.CodeConflict)
 	_, err = w.Do(w.Root, kms.OpRelease, &ceremony.ReleaseRequest{Destroy: true})
 	servicetest.Want(t, "the release", err, "")
 	servicetest.Want(t, "scheduled work", w.RunDue(t.Context()), "")
@@ -57,11 +54,6 @@ func TestDeletionsOfARestoredState(t *testing.T) {
 func TestHoldDeletionsResumesOnlyRotations(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	hold := &ceremony.ReleaseRequest{HoldDeletions: true, Destroy: true}
-	_, err := w.Do(w.Root, kms.OpRelease, hold)
-	servicetest.Want(t, "without a stored clock", err, kms.CodeLevelNotTaken)
-	for w.State().Level() < fsm.ClockLevel {
-		w.TakeLevel()
-	}
 	rotated, doomed := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: rotated})
 	w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: doomed})
@@ -96,7 +88,7 @@ func TestHoldDeletionsResumesOnlyRotations(t *testing.T) {
 }
 
 func TestReleaseWarns(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	warns := func(site kms.Site, want string) {
 		t.Helper()
 		w.SetFaults(servicetest.Faults{Sites: &kms.SitesAnswer{Sites: []kms.Site{site}}})

@@ -33,7 +33,7 @@ func retire(do servicetest.Caller, key string, before *int) error {
 }
 
 func TestRetiredVersionsDoNotDecryptUntilUndone(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, ciphertexts := rotatedTwice(t, alice)
 	for _, row := range []struct {
 		before *int
@@ -62,7 +62,7 @@ func TestRetiredVersionsDoNotDecryptUntilUndone(t *testing.T) {
 }
 
 func TestRetiringNeedsDisableKeyAndUndoingEnableKey(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, _ := rotatedTwice(t, alice)
 	disabler := w.As(w.NewUser(t, "disabler", servicetest.Permit("kms:DisableKey", "*")))
 	enabler := w.As(w.NewUser(t, "enabler", servicetest.Permit("kms:EnableKey", "*")))
@@ -76,7 +76,7 @@ func TestRetiringNeedsDisableKeyAndUndoingEnableKey(t *testing.T) {
 }
 
 func TestRetiringRaisesOnlyAnExistingEncryptionMinimum(t *testing.T) {
-	_, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	_, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	for had, want := range map[int]int{0: 0, 1: 2, 3: 3} {
 		key, _ := rotatedTwice(t, alice)
 		alice.Must(t, kms.OpDisableKey, &keys.MinVersionsRequest{KeyID: key, MinEncryptionVersion: &had})
@@ -99,7 +99,7 @@ func TestRetiringRefusesWhileAVersionWaitsForASite(t *testing.T) {
 }
 
 func TestRetiringKeepsTheSigningVersionOfREST(t *testing.T) {
-	_, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	_, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key := alice.NewKey(t, &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify}).KeyID
 	alice.Must(t, kms.OpRotateKeyOnDemand, &keys.TransitRotateRequest{KeyID: key})
 	for _, before := range []*int{nil, new(2)} {
@@ -108,7 +108,7 @@ func TestRetiringKeepsTheSigningVersionOfREST(t *testing.T) {
 }
 
 func TestManagedKeyCannotBeRetired(t *testing.T) {
-	_, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	_, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key := alice.Describe(t, "alias/aws/s3").KeyID
 	alice.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
 	if err := retire(alice, key, nil); err == nil || !strings.Contains(err.Error(), "cannot be retired") {
@@ -117,7 +117,7 @@ func TestManagedKeyCannotBeRetired(t *testing.T) {
 }
 
 func TestRotationAndRetirementWaitForOtherNodes(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, _ := rotatedTwice(t, alice)
 	w.SetFaults(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
 		return []string{"slow"}, nil
@@ -149,7 +149,7 @@ func (w waitingRoom) MoveToWaitingRoom(...string) error {
 }
 
 func TestRotationFreesItsSlotWhileAMemberHangs(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, _ := rotatedTwice(t, alice)
 	moved := make(waitingRoom)
 	w.SetFaults(servicetest.Faults{AwaitAll: func(ctx context.Context, _ uint64) ([]string, error) {
@@ -170,7 +170,7 @@ func TestRotationFreesItsSlotWhileAMemberHangs(t *testing.T) {
 }
 
 func TestEnablingTheSamePeriodKeepsTheRotationDate(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	next := func(request any) time.Time {
 		w.Advance(10 * servicetest.Day)
@@ -229,7 +229,7 @@ func TestVersionUsageComesFromEveryNode(t *testing.T) {
 
 // Otherwise, a hung member would delay the call twice.
 func TestLastUsageAsksItsQuestionsAtOnce(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, _ := rotatedTwice(t, alice)
 	meeting := make(chan struct{})
 	var overlapping atomic.Int32
@@ -250,7 +250,7 @@ func TestLastUsageAsksItsQuestionsAtOnce(t *testing.T) {
 }
 
 func TestRetiringFollowsImportedMaterialToItsNumberAfterARestore(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key := alice.NewKey(t, servicetest.ExternalKey).KeyID
 	alice.BeginImport(t, key).Complete(t, servicetest.RandomBytes(32))
 	rotateTo := func(material []byte) {

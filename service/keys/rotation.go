@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -157,16 +156,12 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 // rotateNow completes a change that rotates k on demand.
 func rotateNow(r *gate.Request, c *gate.Change, k *catalog.Key) (*gate.Change, error) {
 	if onDemandRotations(&k.Key) >= limits.Rotations.Max {
-		if err := r.View.RequireLevel(level.TransitKeys); err != nil {
-			return nil, err
-		}
 		if err := r.CheckGrowth(); err != nil {
 			return nil, err
 		}
 	}
 	changed := k.Key
-	separate := r.View.Peek("an outdated level only counts one more rotation").Taken(level.RotationQuota)
-	if int(k.OnDemand) < limits.Rotations.Max && (r.Call.Door == gate.AWSDoor || !separate) {
+	if int(k.OnDemand) < limits.Rotations.Max && r.Call.Door == gate.AWSDoor {
 		changed.OnDemand = k.OnDemand + 1
 	}
 	related, err := keysInOtherRegions(r, k)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/material"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -195,8 +196,7 @@ func TestDisabledKeysRotateWhenEnabled(t *testing.T) {
 	}
 }
 
-// TestRotationOnDemand checks that level 1 allows at most 25 on-demand rotations, and that they do not move the date
-// of the automatic rotation.
+// TestRotationOnDemand checks that on-demand rotations do not move the date of the automatic rotation.
 func TestRotationOnDemand(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -211,8 +211,6 @@ func TestRotationOnDemand(t *testing.T) {
 			t.Fatalf("rotation %d: %+v", i, k.Current())
 		}
 	}
-	_, err := w.Do(w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
-	servicetest.Want(t, "the 26th", err, kms.CodeLevelNotTaken)
 	got := rotationStatus(t, w.World, key)
 	if got.OnDemandRotations != 25 || !got.NextRotationDate.Equal(due) {
 		t.Errorf("%+v, the date was %v", got, due)
@@ -236,6 +234,7 @@ func TestRotationOnDemandIsRepeated(t *testing.T) {
 	key := p.CreateKey(p.Alice)
 	call := servicetest.Call(p.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
 	call.IdempotencyKey = "once"
+	call.Door = gate.AWSDoor // Only its rotations are counted.
 	for _, n := range []*servicetest.Node{p.Node, p.Second, p.Node} {
 		_, err := n.Service.Do(t.Context(), call)
 		servicetest.Want(t, n.Name, err, "")
@@ -414,7 +413,7 @@ func TestRotationOfRegionalKeys(t *testing.T) {
 }
 
 func TestOnlyTheAWSAPIHasARotationQuota(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	for _, step := range []struct {
 		door  string

@@ -322,7 +322,7 @@ func TestAnUnreadableKeyStopsNobody(t *testing.T) {
 // TestRSARotationsHoldUpNobody checks that an account with more RSA rotations than fit into a pass delays neither other
 // kinds of work nor another account's RSA rotation.
 func TestRSARotationsHoldUpNobody(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w, _ := servicetest.AliceWorld(t, servicetest.Options{})
 	owners := []servicetest.Credentials{w.Alice, w.Alice, w.Bob, w.Bob}
 	var ids []string
 	for i, who := range owners {

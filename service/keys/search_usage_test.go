@@ -45,7 +45,6 @@ func TestSearchUsageAsksAllNodes(t *testing.T) {
 
 func TestSearchUsageIsTrackedSinceARestore(t *testing.T) {
 	w := newWorld(t, st.Options{})
-	w.TakeLevel()
 	w.CreateKey(w.Alice)
 	var saved bytes.Buffer
 	st.Want(t, "saving", w.State().WriteSnapshot(&saved), "")

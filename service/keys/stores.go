@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -96,9 +95,6 @@ func checkStoreSettings(_ *gate.Request, q *kms.UpdateCustomKeyStoreRequest) (er
 func createStore(r *gate.Request, q *kms.CreateCustomKeyStoreRequest) (*gate.Change, error) {
 	c, ids := &gate.Change{Event: "key_store.created"}, r.View.IDs()
 	if err := r.AllowOperation(); err != nil {
-		return nil, err
-	}
-	if err := r.View.RequireLevel(level.KeyStores); err != nil {
 		return nil, err
 	}
 	err := r.RequireBelow(ids.KeyStoresOf(r.Scope), limits.KeyStores, "This region of the account")

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTombstoneOfAKeyStoreHasNoSecret(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	store := do.NewStore(t, "hsm")
 	wantStored := func(want string) {
 		t.Helper()

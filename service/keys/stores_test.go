@@ -19,12 +19,7 @@ func describeStore(t *testing.T, do servicetest.Caller, s *kms.CustomKeyStoreReq
 }
 
 func TestKeyStoreSettings(t *testing.T) {
-	old := servicetest.NewWorld(t, servicetest.Options{})
-	old.TakeLevel()
-	old.WantRefused(t, "at level 2", old.As(old.Alice), kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("a"),
-		kms.CodeLevelNotTaken)
-
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	store := do.NewStore(t, "a")
 	type request = kms.CreateCustomKeyStoreRequest
 	for i, row := range []struct {
@@ -76,7 +71,7 @@ func TestKeyStoreSettings(t *testing.T) {
 }
 
 func TestKeyStoreWithAFailingProxy(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	store := do.NewStore(t, "a")
 	update := &kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: store.CustomKeyStoreID, XksProxyUriPath: "/kms/xks/v1"}
 	for _, row := range []struct {
@@ -113,7 +108,7 @@ func TestKeyStoreWithAFailingProxy(t *testing.T) {
 }
 
 func TestKeyStoreOutlivesItsKeys(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	store := do.NewStore(t, "a")
 	w.WantRefused(t, "connected", do, kms.OpDeleteCustomKeyStore, store, kms.CodeKeyStoreState)
 	key, other := do.NewKey(t, servicetest.KeyIn(store, "k")).KeyID, servicetest.KeyIn(store, "other")
@@ -155,7 +150,7 @@ func TestKeyStoreOutlivesItsKeys(t *testing.T) {
 }
 
 func TestKeyStoreRaces(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	second := w.Cluster.Node(servicetest.Options{})
 	rival := servicetest.Caller(func(op *kms.Operation, q any) (any, error) { return second.Do(w.Alice, op, q) })
 	race := func(op *kms.Operation, request any, code kms.Code, first func()) {
@@ -176,7 +171,7 @@ func TestKeyStoreRaces(t *testing.T) {
 }
 
 func TestALaggingNodeCallsNoProxyForARefusedChange(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	forKey, forStore := w.Cluster.Node(servicetest.Options{}), w.Cluster.Node(servicetest.Options{})
 	forStore.Lag(true)
 	store := do.NewStore(t, "a")

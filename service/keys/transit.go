@@ -3,14 +3,12 @@ package keys
 import (
 	"cmp"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -94,15 +92,7 @@ func createTransit(r *gate.Request, q *TransitCreateRequest) (*gate.Change, erro
 	if q.Transit == (kms.Transit{}) {
 		return createKey(r, &q.CreateKeyRequest)
 	}
-	tooEarly := r.View.RequireLevel(level.TransitKeys)
-	if r.NeedsConfirming(tooEarly) { // A key keeps its usages for good, and no guard covers a view at the first level.
-		return nil, tooEarly
-	}
-	if tooEarly != nil && strings.HasPrefix(q.Transit.Type, "rsa-") { // As in release 2, such a key only signs.
-		return createKey(r, &q.CreateKeyRequest)
-	}
-	c, err := createKeyWith(r, &q.CreateKeyRequest, &q.Transit)
-	return c, cmp.Or(err, tooEarly)
+	return createKeyWith(r, &q.CreateKeyRequest, &q.Transit)
 }
 
 // describeVersions sets the fields of m that concern the versions of k at the Vault door.
@@ -163,13 +153,10 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 
 // finishMinVersions completes a change of the minimum versions in a copy of k.
 func finishMinVersions(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key) (*gate.Change, error) {
-	if err := r.View.RequireLevel(level.MinVersions); err != nil {
-		return nil, err
-	}
 	if err := checkMinVersions(r, k, changed); err != nil {
 		return nil, err
 	}
-	if k.Moved() && r.View.Taken(level.FollowingImports) {
+	if k.Moved() {
 		transit := *cmp.Or(k.Transit, &kms.Transit{})
 		transit.OwnMinimums = true
 		changed.Transit = &transit

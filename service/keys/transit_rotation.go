@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -49,7 +48,7 @@ func checkTransitRotatable(r *gate.Request, k *catalog.Key, onDemand bool) error
 	case k.Replica():
 		return kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
 	}
-	return r.View.RequireLevel(level.TransitKeys)
+	return nil
 }
 
 func rotateTransit(r *gate.Request, _ *TransitRotateRequest) (*gate.Change, error) {
@@ -102,9 +101,6 @@ func scheduleTransit(r *gate.Request, q *TransitScheduleRequest) (*gate.Change, 
 	if r.Op == kms.OpEnableKeyRotation {
 		s := kms.Rotation{Period: int32(q.days())}
 		if !q.fitsAWS() {
-			if err := r.View.RequireLevel(level.TransitKeys); err != nil {
-				return nil, err
-			}
 			s.Seconds = int64(q.Period / time.Second)
 		}
 		c.Event, changed.Rotation = "key.rotation_enabled", keepingDate(k, startSchedule(s, r.LogNow()))

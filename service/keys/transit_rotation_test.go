@@ -9,7 +9,7 @@ import (
 )
 
 func TestVaultRotatesTheUsagesThatItKnows(t *testing.T) {
-	_, do := servicetest.NewestWorld(t, servicetest.Options{})
+	_, do := servicetest.AliceWorld(t, servicetest.Options{})
 	for q, want := range map[*kms.CreateKeyRequest]kms.Code{
 		servicetest.SigningKey:   "",
 		servicetest.MACKey:       "",

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
+
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -92,9 +92,7 @@ func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) er
 	if len(u.Operations) == 0 {
 		return nil
 	}
-	if u.Days = recentCounts(r, u.Days); r.View.RequireLevel(level.UseCounts) != nil {
-		u.Days = nil // The cluster's level cannot store daily counts yet, so they stay in the nodes' memory.
-	}
+	u.Days = recentCounts(r, u.Days)
 	ref := r.View.IDs().Usage(k.Scope, k.ID)
 	u.Schema, u.Scope, u.KeyID = 1, k.Scope, k.ID
 	return c.Put(r, ref, &u)
@@ -105,8 +103,9 @@ func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) er
 func useEntries(r *gate.Request, uses []kms.KeyUse) []kms.UseEntry {
 	all := make([]kms.UseEntry, len(uses))
 	for i, u := range uses {
-		if p := strings.SplitN(u.Principal, ":", 6); len(p) == 6 && p[4] != r.Scope.Account {
-			u.Principal = r.RootARN(p[4])
+		p, err := awsarn.Parse(u.Principal)
+		if err == nil && p.AccountID != r.Scope.Account {
+			u.Principal = r.RootARN(p.AccountID)
 		}
 		all[i] = kms.UseEntry{Operation: u.Operation, At: kms.Time(u.At), EventID: u.EventID, RequestID: u.RequestID, PrincipalARN: u.Principal}
 	}

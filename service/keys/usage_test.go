@@ -155,7 +155,6 @@ func TestReEncryptionUsesBothKeys(t *testing.T) {
 // TestWriteUsage checks that uses are written in batches of 16 keys, each change once, and that new nodes see them.
 func TestWriteUsage(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	w.TakeLevel() // From this level on, use counts are stored too.
 	keys := make([]string, 40)
 	for i := range keys {
 		keys[i] = w.CreateKey(w.Alice)

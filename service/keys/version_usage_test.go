@@ -13,7 +13,7 @@ import (
 // The node that is asked puts its own answer first, so asking each node covers both orders.
 func TestVersionUsageIsTheLatestOfAllNodes(t *testing.T) {
 	clock := servicetest.NewClock() // Nodes date a use by their own clocks.
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{Now: clock.Now})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{Now: clock.Now})
 	second := w.Cluster.Node(servicetest.Options{Now: clock.Now})
 	key := alice.NewKey(t, &kms.CreateKeyRequest{}).KeyID
 	ciphertext := alice.Encrypt(t, key)
@@ -49,7 +49,7 @@ func TestVersionUsageIsTheLatestOfAllNodes(t *testing.T) {
 }
 
 func TestVersionUsageIsUnknownWhileAFormerMemberMayHaveServed(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, _ := rotatedTwice(t, alice)
 	w.Advance(time.Hour)
 	now := w.Now()
@@ -68,7 +68,7 @@ func TestVersionUsageIsUnknownWhileAFormerMemberMayHaveServed(t *testing.T) {
 }
 
 func TestVersionUsageShowsRefusedCalls(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	second := w.Cluster.Node(servicetest.Options{})
 	key, ciphertexts := rotatedTwice(t, alice)
 	servicetest.Want(t, "retiring", retire(alice, key, nil), "")
@@ -101,7 +101,7 @@ func TestVersionUsageShowsRefusedCalls(t *testing.T) {
 }
 
 func TestOnlyARetirementWarnsOfAbsentNodes(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	key, _ := rotatedTwice(t, alice)
 	end := w.Now() + servicetest.Day.Milliseconds()
 	w.SetFaults(servicetest.Faults{AbsentMembers: map[string]int64{"far": end},

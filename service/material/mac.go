@@ -39,12 +39,6 @@ func checkMacKey(spec kms.KeySpec, key []byte) error {
 	return nil
 }
 
-// IsLongMacKey reports whether plain is HMAC material that is longer than the digest. Nodes of release 1 cannot open
-// such material.
-func IsLongMacKey(spec kms.KeySpec, plain []byte) bool {
-	return isMacSpec(spec) && len(plain) > macSize(spec)
-}
-
 // Mac returns the untruncated HMAC of a message. Errors: CodeInvalidKeyUsage for an algorithm that the spec does not
 // support, CodeSealed.
 func (k *Key) Mac(a kms.MacAlgorithm, message []byte) ([]byte, error) {

@@ -2,7 +2,8 @@ package merge
 
 import (
 	"cmp"
-	"strings"
+
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -49,8 +50,8 @@ func (m *merger) auditEvents(r *gate.Request, p *plan) (events []*audit.Record) 
 
 func resourceEvent(r *gate.Request, name string, owner kms.Scope, d ceremony.Difference) *audit.Record {
 	arn := ""
-	if parts := strings.SplitN(d.Name, ":", 6); len(parts) == 6 && resourceTypes[d.What] != "" {
-		owner, arn = kms.Scope{Region: cmp.Or(parts[3], owner.Region), Account: parts[4]}, d.Name
+	if parts, err := awsarn.Parse(d.Name); err == nil && resourceTypes[d.What] != "" {
+		owner, arn = kms.Scope{Region: cmp.Or(parts.Region, owner.Region), Account: parts.AccountID}, d.Name
 	}
 	details := append(audit.Texts("what", d.What, "name", d.Name), audit.Document("how", d.How))
 	return r.ResourceEvent(name, owner, resourceTypes[d.What], arn, details...)

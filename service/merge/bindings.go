@@ -29,7 +29,8 @@ func carryBindings(kind policy.Kind, to, from any, oldText, text string) {
 	had := allowedIn(kind, oldText)
 	all := map[string]string{}
 	for _, arn := range allowedIn(kind, text) {
-		if all[arn] = theirs[arn]; slices.Contains(had, arn) {
+		all[arn] = theirs[arn]
+		if slices.Contains(had, arn) {
 			all[arn] = ours[arn]
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -207,7 +206,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 		}
 		switch ours := o.find(k, merged); {
 		case ours == nil && k.ImportsRotations() && k.Spec == kms.SymmetricDefault &&
-			r.View.Taken(level.MergedMaterial) && (!o.canSupply(theirs) || lacksImport(k, theirs.ID)):
+			(!o.canSupply(theirs) || lacksImport(k, theirs.ID)):
 			// Without this entry, the key would not recognize the material when its owner imports it.
 			merged.Missing = true
 			merged.Expires = 0
@@ -234,9 +233,6 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 		case k.Spec != kms.SymmetricDefault && k.ImportsRotations():
 			p.noteStranded("key", arn, "has other imported material in the backup: import that material into a new key")
 		default:
-			if err := r.View.RequireLevel(level.MergedMaterial); err != nil {
-				return err
-			}
 			merged.Missing, o.records[merged.ID] = false, record
 			k.Merged = append(k.Merged, merged)
 			use := "decrypts"
@@ -266,8 +262,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 // Otherwise, whoever rotates to material of their own and deletes it would close every older ciphertext permanently.
 func (m *merger) setAsideLostImports(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) {
 	missing := func(one kms.Material) bool { return one.Missing }
-	if k.State != kms.StatePendingImport || slices.IndexFunc(k.Materials, missing) < 1 || !k.ImportsRotations() ||
-		!r.View.Taken(level.MergedMaterial) {
+	if k.State != kms.StatePendingImport || slices.IndexFunc(k.Materials, missing) < 1 || !k.ImportsRotations() {
 		return
 	}
 	arn := m.keyARN(k)

@@ -23,7 +23,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	parsed "github.com/lockstep-kms/lockstep/internal/phrase"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -281,7 +280,6 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 		}
 	}
 	m.parting = newParting(r.View.State(), m.backup.State())
-	m.recording = m.recording && r.View.Taken(level.OpenItems)
 	keys, accounts := m.keySteps(r.View)
 	objects, owners := m.objectSteps(r.View)
 	accounts = union(slices.Values(accounts), slices.Values(owners))

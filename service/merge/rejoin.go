@@ -7,7 +7,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -47,7 +46,8 @@ func remindFor(caller *gate.Request) Remind {
 		}
 		item := &kms.OpenItem{Schema: 1, What: "saved state", Name: "of node " + node, How: how, Created: r.LogNow()}
 		_, err = r.Commit(ctx, func() (*gate.Change, error) {
-			if open = nil; !r.View.Taken(level.OpenItems) || isDeleted(r.View, ref) {
+			open = nil
+			if isDeleted(r.View, ref) {
 				return nil, nil
 			}
 			if open = append(open, entryOf(ref.ID, item)); r.View.Has(ref) {

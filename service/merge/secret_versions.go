@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -165,13 +164,11 @@ func (s *secretMerge) sharesNumbers() bool {
 		(s.r.View.Numbering().Epoch != 0 || s.backup.Epoch() == s.r.View.Epoch())
 }
 
-// newNumber returns a number that neither history has used. Below level 4, a secret can have no gaps, so the number
-// is only new to the cluster.
+// newNumber returns a number that neither history has used.
 func (s *secretMerge) newNumber() (int, error) {
 	numbering := s.r.View.Numbering()
 	highest := s.ours.Current()
 	switch theirs := s.theirs.Current(); {
-	case !s.r.View.Taken(level.VersionGaps):
 	case highest.Version <= theirs.Version:
 		highest = theirs
 	case highest.Version > s.before.Current().Version: // This plan has left the gap already.
@@ -193,14 +190,12 @@ func (s *secretMerge) hasRoom(n int) bool {
 
 // list enters a version in the cluster's secret under the given number.
 func (s *secretMerge) list(v kms.SecretVersion, number int) {
-	if s.r.View.Taken(level.VersionGaps) {
-		if len(s.before.Versions) > 0 {
-			v.MergedFrom = originalNumber(v)
-		}
-		s.ours.Skip(number)
-		if number == v.Version {
-			s.closeGap(number)
-		}
+	if len(s.before.Versions) > 0 {
+		v.MergedFrom = originalNumber(v)
+	}
+	s.ours.Skip(number)
+	if number == v.Version {
+		s.closeGap(number)
 	}
 	v.Version = number
 	s.ours.Versions = slices.DeleteFunc(s.ours.Versions, func(o kms.SecretVersion) bool { return o.Version == number })

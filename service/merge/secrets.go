@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -140,7 +139,7 @@ func (s *secretMerge) finish() error {
 		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
 		s.ours.Versions = slices.Delete(s.ours.Versions, at, at+1)
 	}
-	if s.theirs.NameFreed > s.ours.Created && s.r.View.Taken(level.VersionGaps) {
+	if s.theirs.NameFreed > s.ours.Created {
 		s.ours.Ended = max(s.ours.Ended, s.theirs.NameFreed)
 	}
 	s.ours.Updated = s.r.LogNow()
@@ -158,7 +157,7 @@ func (s *secretMerge) hideUndoValues() {
 		return
 	}
 	hidden := catalog.CloneSecret(s.theirs)
-	retention.HideUndoValues(hidden, then.Version1Since, s.r.LogNow(), true)
+	retention.HideUndoValues(hidden, then.Version1Since, s.r.LogNow())
 	for _, theirs := range hidden.Versions {
 		v := s.here(s.ours, theirs)
 		if !theirs.UndoOnly || v == nil || *v == s.ours.Current() && s.ours.HasValue() {
@@ -168,7 +167,7 @@ func (s *secretMerge) hideUndoValues() {
 		if old := s.before.Version(v.Version); old == nil || old.Destroyed || *old == s.before.Current() {
 			v.Deleted = cmp.Or(v.Deleted, theirs.Deleted)
 			v.DeletedAtSource = theirs.DeletedAtSource
-			v.UndoOnly = isGone(*v) && s.r.View.Taken(level.UndoValues)
+			v.UndoOnly = isGone(*v)
 		}
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -217,7 +216,7 @@ func create(r *gate.Request, q *kms.CreateMountRequest) (*gate.Change, error) {
 	takesOver := hasSecrets && strings.Contains(q.Path, "/")
 	switch {
 	case hasSecrets && q.Type == kms.MountTransit,
-		takesOver && !(r.View.Taken(level.UndoValues) && r.View.WasMount(r.Scope.Account, q.Path)):
+		takesOver && !r.View.WasMount(r.Scope.Account, q.Path):
 		return nil, errInUse(q.Path, ", by secrets")
 	case takesOver && held(r, q.Path, r.View.HoldsNewEntries) != "":
 		return nil, errInUse(q.Path, ", by secrets that were written after the mount was disabled. To move those "+
@@ -261,9 +260,6 @@ func update(r *gate.Request, q *kms.UpdateMountRequest) (*gate.Change, error) {
 // write applies settings to a mount and stores it. inUse says whether the mount may hold secrets already.
 func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountRequest, inUse bool) (
 	*gate.Change, error) {
-	if err := r.View.RequireLevel(level.Mounts); err != nil {
-		return nil, err
-	}
 	old := m
 	set(&m.Description, s.Description)
 	set(&m.MaxVersions, s.MaxVersions)
@@ -331,7 +327,7 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 	m, err := r.View.Mount(r.Scope, q.Path)
 	c, ids := &gate.Change{Event: "mount.deleted", Answer: &kms.Empty{}}, r.View.IDs()
 	if errors.Is(err, catalog.ErrNotFound) {
-		return c, r.View.RequireLevel(level.Mounts)
+		return c, nil
 	}
 	if err != nil {
 		return nil, err
@@ -343,15 +339,6 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 		if region != "" {
 			return nil, errNotEmpty(q.Path, "secrets", region)
 		}
-		if !r.View.Taken(level.UndoValues) {
-			return nil, kms.Errorf(kms.CodeInvalidState, "The mount %s/ holds secrets that are deleted but can still "+
-				"be undeleted. The mount can be disabled once the cluster is at storage format level %d: see "+
-				"'lockstep operator level'.",
-				q.Path, level.UndoValues.Level)
-		}
-	}
-	if err := r.View.RequireLevel(level.Mounts); err != nil {
-		return nil, err
 	}
 	ref := ids.Mount(m.Account, m.Path)
 	if !r.View.Has(ref) {

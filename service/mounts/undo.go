@@ -6,7 +6,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -67,7 +66,7 @@ func hideInBatches(ctx context.Context, r *gate.Request, m *kms.Mount, names []s
 
 // hideBatch adds as many writes to c as fit in a transaction, and returns the names that it did not reach.
 func hideBatch(r *gate.Request, c *gate.Change, names []secretName, since int64) ([]secretName, error) {
-	ids, mark := r.View.IDs(), r.View.Taken(level.UndoValues)
+	ids := r.View.IDs()
 	size := 0
 	for i, n := range names {
 		s, err := r.View.Secret(n.scope, n.name)
@@ -76,7 +75,7 @@ func hideBatch(r *gate.Request, c *gate.Change, names []secretName, since int64)
 			continue
 		case err != nil:
 			return nil, err
-		case !retention.HideUndoValues(s, since, r.LogNow(), mark):
+		case !retention.HideUndoValues(s, since, r.LogNow()):
 			continue
 		case len(c.Writes) >= fsm.MaxWrites/2 || size > fsm.MaxCommand/4:
 			return names[i:], nil

@@ -1,7 +1,6 @@
 package mounts
 
 import (
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/secrets"
@@ -23,7 +22,7 @@ func setKVVersion(r *gate.Request, m *kms.Mount, version *int) error {
 	if version != nil {
 		m.Version1 = *version == 1
 	}
-	if m.Version1 && !was && r.Op == kms.OpUpdateMount && r.View.Taken(level.UndoValues) {
+	if m.Version1 && !was && r.Op == kms.OpUpdateMount {
 		m.Version1Since = r.LogNow()
 	}
 	switch {
@@ -41,5 +40,5 @@ func setKVVersion(r *gate.Request, m *kms.Mount, version *int) error {
 		return kms.Errorf(kms.CodeInvalidState, "Only an enabled mount can be KV version 1. First run "+
 			"'lockstep mount enable %s --type kv'.", m.Path)
 	}
-	return r.View.RequireLevel(level.KVVersion1)
+	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -137,9 +136,6 @@ func deactivate(r *gate.Request, q *kms.DeactivateObjectRequest) (*gate.Change, 
 
 func generateInScope(r *gate.Request, q *kms.GenerateObjectRequest) (*gate.Change, error) {
 	if err := allowScope(r, q.Scope); err != nil {
-		return nil, err
-	}
-	if err := r.View.RequireLevel(level.KMIP); err != nil {
 		return nil, err
 	}
 	o := generate(32)

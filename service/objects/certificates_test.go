@@ -67,11 +67,6 @@ func TestCertificateWithAnySubject(t *testing.T) {
 	named := func(name string) *kms.CreateKMIPClientRequest {
 		return &kms.CreateKMIPClientRequest{Name: name, Scope: name, Certificate: st.CertificatePEM(cert)}
 	}
-	for w.State().Level() < 4 {
-		w.TakeLevel()
-	}
-	w.WantRefused(t, "at level 4", root, kms.OpCreateKMIPClient, named("a"), kms.CodeLevelNotTaken)
-	w.TakeLevel()
 	w.WantRefused(t, "a tenant", w.As(w.Bob), kms.OpCreateKMIPClient, named("a"), kms.CodeValidation)
 	root.Must(t, kms.OpCreateKMIPClient, named("a"))
 	id := client.Register(t, "key")

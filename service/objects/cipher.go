@@ -7,7 +7,6 @@ import (
 	"crypto/fips140"
 	"slices"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -25,9 +24,6 @@ const maxEncrypted = 32 << 10
 
 func encrypt(r *gate.Request, q *kms.ObjectCipherRequest) (any, error) {
 	return useKey(r, q, mayEncrypt, func(block cipher.Block) ([]byte, error) {
-		if err := r.View.RequireLevel(level.ForeignObjects); err != nil {
-			return nil, err
-		}
 		if len(q.Data)+len(q.AAD)+len(q.IV) > maxEncrypted {
 			return nil, kms.Errorf(kms.CodeValidation,
 				"Encrypt accepts at most %d bytes in total for the data, additional data and IV.", maxEncrypted)

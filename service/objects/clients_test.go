@@ -102,18 +102,6 @@ func TestOwnSessionGetsNoCertificate(t *testing.T) {
 	}
 }
 
-func TestBelowTheLevel(t *testing.T) {
-	w := st.NewWorld(t, st.Options{})
-	w.TakeLevel()
-	w.TakeLevel()
-	who, q := renewal(st.AliceID, "mysql", 0)
-	w.WantRefused(t, "a client", w.As(w.Alice), kms.OpCreateKMIPClient,
-		&kms.CreateKMIPClientRequest{Name: q.Name, Scope: "db", Certificate: q.Certificate}, kms.CodeLevelNotTaken)
-	for _, op := range kms.KMIPOperations {
-		w.WantRefused(t, op.Name, w.As(who), op, requestFor(op, "a"), kms.CodeLevelNotTaken)
-	}
-}
-
 func TestClientsOfAccountsAreApart(t *testing.T) {
 	w := newWorld(t)
 	bob := w.As(w.Bob)

@@ -10,12 +10,6 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// isForeign reports whether release 4 would serve an object wrongly, or miss it.
-func isForeign(o *kms.Object) bool {
-	return o.ImportedID != "" || o.Type == kms.OpaqueObject || o.Attributes.Name == "Opaque Object" ||
-		o.Type == kms.SymmetricKeyObject && (o.Format != formatRaw || !isAES(o))
-}
-
 // derivedID returns the ID of an imported object. It is a UUID of version 8, so it never equals a random one. Stored
 // objects are found by it, so the derivation must never change.
 func derivedID(scope, imported string) string {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -127,11 +126,6 @@ func store(r *gate.Request, c *gate.Change, o *kms.Object) error {
 func write(r *gate.Request, c *gate.Change, o *kms.Object) error {
 	if err := CheckAttributes(&o.Attributes); err != nil {
 		return err
-	}
-	if isForeign(o) {
-		if err := r.View.RequireLevel(level.ForeignObjects); err != nil {
-			return err
-		}
 	}
 	o.Changed = r.LogNow()
 	o.State = o.StateAt(o.Changed)

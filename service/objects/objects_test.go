@@ -290,27 +290,3 @@ func TestLastFetch(t *testing.T) {
 	w.Unseal()
 	want("replica", 1)
 }
-
-func TestWhatRelease4CannotServeNeedsLevel5(t *testing.T) {
-	w := st.NewWorld(t, st.Options{})
-	for w.State().Level() < 4 {
-		w.TakeLevel()
-	}
-	cert := st.KMIPCertificate(st.AliceID, "db", st.KMIPExpiry)
-	w.Must(t, w.Alice, kms.OpCreateKMIPClient,
-		&kms.CreateKMIPClientRequest{Name: "db", Scope: "db", Certificate: st.CertificatePEM(cert)})
-	client := w.As(st.Credentials{KMIP: cert})
-	o := w.Must(t, w.Alice, kms.OpGenerateObject, &kms.GenerateObjectRequest{Scope: "db", Name: "a"})
-	w.WantRefused(t, "Encrypt", client, kms.OpEncryptWithObject,
-		requestFor(kms.OpEncryptWithObject, o.(*kms.ObjectEntry).ID), kms.CodeLevelNotTaken)
-	for what, change := range map[string]func(*kms.RegisterObjectRequest){
-		"id":     func(q *kms.RegisterObjectRequest) { q.ImportedID = "1" },
-		"type":   func(q *kms.RegisterObjectRequest) { q.Type = kms.OpaqueObject },
-		"format": func(q *kms.RegisterObjectRequest) { q.Format = 2 },
-		"length": func(q *kms.RegisterObjectRequest) { q.Value = q.Value[:5] },
-	} {
-		q := st.RegisterRequest("")
-		change(q)
-		w.WantRefused(t, what, client, kms.OpRegisterObject, q, kms.CodeLevelNotTaken)
-	}
-}

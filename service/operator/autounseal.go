@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -62,21 +61,13 @@ func autoUnsealAnswer(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer
 // AutoUnsealTerms returns the terms that share holders must approve before this node's auto-unseal provider is added.
 // It returns an error if the node has no provider.
 func (p *Parts) AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
-	if err := r.View.RequireLevel(level.AutoUnseal); err != nil {
-		return ceremony.Terms{}, err
-	}
 	if p.Provider == nil {
 		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "This node has no auto-unseal provider configured: "+
 			"set auto_unseal, or send the request to a node that has this setting.")
 	}
 	at := p.ProviderSetting
-	program := strings.HasPrefix(at, provider.SchemeExec)
-	if program {
-		if err := r.View.RequireLevel(level.UnsealPrograms); err != nil {
-			return ceremony.Terms{}, err
-		}
-	}
-	if program || strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
+	if strings.HasPrefix(at, provider.SchemeExec) || strings.HasPrefix(at, provider.SchemeTPM) ||
+		strings.HasPrefix(at, provider.SchemePeer) {
 		at += " of " + r.NodeName() // The same setting refers to a different TPM or program on every node.
 	}
 	return ceremony.AutoUnsealTerms(at), nil

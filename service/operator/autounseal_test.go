@@ -54,7 +54,6 @@ func opensBy(t *testing.T, w *world, p provider.Provider) error {
 func TestAutoUnseal(t *testing.T) {
 	p := withKeyFile(t)
 	w := newWorld(t, servicetest.Options{Provider: p})
-	w.TakeLevel()
 	share := []kms.SensitiveString{w.KeyShare()}
 	keys := func(op *kms.Operation, request any) []ceremony.AutoUnsealKey {
 		t.Helper()
@@ -100,9 +99,6 @@ func TestAutoUnseal(t *testing.T) {
 func TestDiscardEndsAutoUnseal(t *testing.T) {
 	p := withKeyFile(t)
 	w := newWorld(t, servicetest.Options{Provider: p, ProviderSetting: "file:/key"})
-	for w.State().Level() < fsm.NewestLevel {
-		w.TakeLevel()
-	}
 	add := func(shares ...kms.SensitiveString) error {
 		_, err := w.Do(w.Root, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: shares})
 		return err
@@ -157,8 +153,6 @@ func TestAutoUnsealRefusals(t *testing.T) {
 			t.Error("a key was added")
 		}
 	}
-	refused(w.Node, kms.CodeLevelNotTaken, "level 2")
-	w.TakeLevel()
 	refused(w.Cluster.Node(servicetest.Options{}), kms.CodeValidation, "set auto_unseal")
 	k.name = "aws-kms:arn:aws:kms:us-east-1:" + servicetest.AliceID + ":key/" + w.CreateKey(w.Alice)
 	refused(w.Node, kms.CodeValidation, "is a key in this cluster")
@@ -170,7 +164,6 @@ func TestAutoUnsealRefusals(t *testing.T) {
 func TestAutoUnsealDuringARekey(t *testing.T) {
 	k := &namedProvider{name: "aws-kms:k"}
 	w := newWorld(t, servicetest.Options{Provider: k})
-	w.TakeLevel()
 	old := []kms.SensitiveString{w.KeyShare()}
 	answer, err := w.Do(w.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: old})
 	servicetest.Want(t, "rekey", err, "")
@@ -185,16 +178,5 @@ func TestAutoUnsealDuringARekey(t *testing.T) {
 	servicetest.Want(t, "get", err, "")
 	if got := answer.(*ceremony.AutoUnsealAnswer).Keys; len(got) != 0 {
 		t.Errorf("%+v", got)
-	}
-}
-
-func TestUnsealProgramsNeedLevel3(t *testing.T) {
-	w := newWorld(t, servicetest.Options{Provider: withKeyFile(t), ProviderSetting: "exec:/program"})
-	request := &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{w.KeyShare()}}
-	for range 2 {
-		w.TakeLevel()
-		if _, err := w.Do(w.Root, kms.OpAddAutoUnseal, request); (err == nil) != (w.State().Level() == 3) {
-			t.Errorf("at level %d: %v", w.State().Level(), err)
-		}
 	}
 }

@@ -35,7 +35,7 @@ type Cluster interface {
 	TakeLevel(ctx context.Context) (index uint64, err error)
 	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
 	// SaveSnapshot returns a backup of this node's current state, in a form that the client with this User-Agent keeps.
-	SaveSnapshot(ctx context.Context, userAgent string) (*ceremony.SnapshotAnswer, error)
+	SaveSnapshot(ctx context.Context) (*ceremony.SnapshotAnswer, error)
 	// OpenPrevious returns the backup with the given file name, which this node saved before a restore. It also takes
 	// the name of a state that a rejoin has set aside.
 	OpenPrevious(ctx context.Context, file string) (*ceremony.SnapshotAnswer, error)

@@ -145,7 +145,6 @@ func (c controls) askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes 
 	if err != nil {
 		return nil, nil, err
 	}
-	earlier := r.View.NodesOnEarlierRelease()
 	for _, m := range members {
 		n := ceremony.NodeCopies{Node: m.Name}
 		i := slices.IndexFunc(copies, func(c ceremony.Copies) bool { return c.Node == m.Name })
@@ -160,8 +159,6 @@ func (c controls) askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes 
 			n.Reason = "see the node's log"
 		case m.Sealed:
 			n.Reason = "it is sealed"
-		case slices.Contains(earlier, m.Name):
-			n.Reason = "its release does not report this"
 		default:
 			n.Reason = "it does not respond"
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -17,9 +16,6 @@ import (
 
 // checkCanDiscard returns an error unless finishing the pending rekey can discard the old keyring.
 func checkCanDiscard(r *gate.Request, p *ceremony.PendingRekey) error {
-	if err := r.View.RequireLevel(level.Discards); err != nil {
-		return err
-	}
 	if p.SharesOnly {
 		return kms.Errorf(kms.CodeConflict, "This rekey replaces only the key shares, so it has no new keyring. Run "+
 			"'lockstep operator rekey cancel', and start again without --shares-only.")

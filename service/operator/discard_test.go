@@ -15,14 +15,6 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-func newDiscarding(t *testing.T) *rekeying {
-	c := newRekeying(t)
-	for c.State().Level() < fsm.DiscardLevel {
-		c.TakeLevel()
-	}
-	return c
-}
-
 func discardWith(made *ceremony.RekeyAnswer) *ceremony.KeySharesRequest {
 	return &ceremony.KeySharesRequest{KeyShares: made.Shares, DiscardOldKeyring: true}
 }
@@ -46,7 +38,7 @@ func (c *rekeying) tombstones(t *testing.T) map[fsm.Ref][]any {
 
 // The leader stops before or after each transaction, and the next one continues.
 func TestDiscardSurvivesInterruptions(t *testing.T) {
-	c := newDiscarding(t)
+	c := newRekeying(t)
 	deleteAlias := func(name string) {
 		c.Must(t, c.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: name, TargetKeyID: c.key})
 		c.Must(t, c.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: name})
@@ -91,7 +83,7 @@ func TestDiscardSurvivesInterruptions(t *testing.T) {
 }
 
 func TestDiscardWaitsForEveryNode(t *testing.T) {
-	c := newDiscarding(t)
+	c := newRekeying(t)
 	made := c.begin(t, false)
 	c.Must(t, c.Root, kms.OpRekeyFinish, discardWith(made))
 	reseal := func() { servicetest.Want(t, "reseal", c.Reseal(t.Context()), "") }
@@ -140,7 +132,7 @@ func TestDiscardWaitsForEveryNode(t *testing.T) {
 
 func TestDiscardEndsTokens(t *testing.T) {
 	for _, discard := range []bool{false, true} {
-		c := newDiscarding(t)
+		c := newRekeying(t)
 		s := c.Must(t, c.Alice, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{}).(*kms.SessionTokenAnswer)
 		before := c.Catalog.View()
 		if _, ok := before.Session(string(s.SessionToken)); !ok { // That also caches it.
@@ -171,7 +163,7 @@ func TestDiscardRefusals(t *testing.T) {
 			servicetest.Want(t, "catching up", c.CatchUp(t.Context()), "")
 		},
 	} {
-		c := newDiscarding(t)
+		c := newRekeying(t)
 		made := c.begin(t, name == "shares only")
 		prepare(c)
 		_, err := c.Do(c.Root, kms.OpRekeyFinish, discardWith(made))
@@ -180,14 +172,8 @@ func TestDiscardRefusals(t *testing.T) {
 	}
 }
 
-func TestDiscardNeedsItsLevel(t *testing.T) {
-	c := newRekeying(t)
-	_, err := c.Do(c.Root, kms.OpRekeyFinish, discardWith(c.begin(t, false)))
-	servicetest.Want(t, "at level 2", err, kms.CodeLevelNotTaken)
-}
-
 func TestOverdueDiscardAllowsAnotherRekey(t *testing.T) {
-	c := newDiscarding(t)
+	c := newRekeying(t)
 	made := c.begin(t, false)
 	c.Must(t, c.Root, kms.OpRekeyFinish, discardWith(made))
 	again := &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: made.Shares}
@@ -207,7 +193,7 @@ func TestOverdueDiscardAllowsAnotherRekey(t *testing.T) {
 
 func TestDiscardLeavesHalfOfTheTimeToOtherWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newDiscarding(t)
+		c := newRekeying(t)
 		for range 70 {
 			c.CreateKey(c.Alice)
 		}

@@ -290,13 +290,6 @@ func (c controls) findEvents(r *gate.Request, q *eventsQuestion) (found []events
 		if known || a.Node == "" || a.Node == r.NodeName() {
 			return false
 		}
-		hits := a.Page.Hits[:0]
-		for _, h := range a.Page.Hits { // A node of an earlier release returns more than the caller may see.
-			if h.Line = q.Query.Show(h.Line); h.Line != nil {
-				hits = append(hits, h)
-			}
-		}
-		a.Page.Hits = hits
 		found = append(found, a)
 		return !a.Page.Partial
 	})

@@ -252,7 +252,7 @@ func TestReadAuditIsTheOperators(t *testing.T) {
 }
 
 func TestEventsOfAKeyStore(t *testing.T) {
-	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	w, alice := servicetest.AliceWorld(t, servicetest.Options{})
 	q := kms.LookupEventsRequest{KeyID: alice.NewStore(t, "one").CustomKeyStoreID}
 	alice.NewStore(t, "other")
 	if found, _ := lookUp(t, w.Node, w.Alice, q); len(found) != 2 {

@@ -1,23 +1,12 @@
 package operator_test
 
 import (
-	"context"
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/operator"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
-
-// released is the trail of a release 1 node, which returns unredacted records to every account involved.
-type released struct{ operator.Trail }
-
-func (r released) Search(ctx context.Context, q index.Query) (index.Page, error) {
-	q.All = true
-	return r.Trail.Search(ctx, q)
-}
 
 // A tenant sees that another tenant used its key, but sees none of the other tenant's details, whichever node recorded
 // the use.
@@ -28,9 +17,7 @@ func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 	p.Must(t, p.Bob, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/private", TargetKeyID: own})
 	arn := servicetest.KeyARN(key)
 	ciphertext := p.Encrypt(t, p.Bob, arn, servicetest.Message, map[string]string{"private": "source"})
-	old := p.Cluster.Node(servicetest.TwoRegions)
-	old.Controls.Trail = released{old.Controls.Trail}
-	for _, n := range []*servicetest.Node{p.Node, p.Second, old} {
+	for _, n := range []*servicetest.Node{p.Node, p.Second} {
 		servicetest.Want(t, "catch up", n.CatchUp(t.Context()), "")
 		_, err := n.Do(p.Bob, kms.OpReEncrypt, &kms.ReEncryptRequest{CiphertextBlob: ciphertext,
 			SourceEncryptionContext: map[string]string{"private": "source"},
@@ -39,7 +26,7 @@ func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 	}
 	p.Must(t, p.Bob, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: arn, GranteePrincipal: servicetest.BobRoot,
 		Operations: []kms.GrantOperation{"Encrypt"}, Name: "private"})
-	for name, count := range map[string]int{"Encrypt": 1, "ReEncrypt": 3, "CreateGrant": 1} {
+	for name, count := range map[string]int{"Encrypt": 1, "ReEncrypt": 2, "CreateGrant": 1} {
 		events, a := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{KeyID: key, EventName: name})
 		if len(events) != count {
 			t.Errorf("%s: %d records", name, len(events))

@@ -7,7 +7,6 @@ import (
 	"maps"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -107,18 +106,12 @@ func (c controls) demoteMember(ctx context.Context, r *gate.Request, q *kms.Memb
 }
 
 func (c controls) setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any, uint64, error) {
-	if err := r.View.RequireLevel(level.Votes); err != nil {
-		return nil, 0, err
-	}
 	index, err := c.cluster.SetVote(ctx, name, vote)
 	return &kms.Empty{}, index, err
 }
 
 func (c controls) transferLeadership(ctx context.Context, r *gate.Request, q *kms.TransferLeadershipRequest) (
 	any, uint64, error) {
-	if err := r.View.RequireLevel(level.Votes); err != nil {
-		return nil, 0, err
-	}
 	leader, err := c.cluster.TransferLeadership(ctx, q.Name)
 	return &kms.TransferLeadershipAnswer{LeaderName: leader}, 0, err
 }

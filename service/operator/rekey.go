@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -99,9 +98,6 @@ func checkRekey(_ *gate.Request, q *ceremony.RekeyRequest) error {
 // checkCanRekey returns an error if the format level does not allow a rekey, or if another rekey or a restore is in
 // progress.
 func checkCanRekey(r *gate.Request) error {
-	if err := r.View.RequireLevel(level.Rekeying); err != nil {
-		return err
-	}
 	switch pending, err := r.View.Rekey(); {
 	case err != nil:
 		return err

@@ -162,7 +162,7 @@ func explainEndedKeys(answer *ceremony.RekeyFinishAnswer, members []kms.Member, 
 	for _, m := range members {
 		a, responded := answers[m.Name]
 		if !responded {
-			a = rewrapAnswer{Keys: ended, Failure: "it is sealed or down, or runs an earlier release"}
+			a = rewrapAnswer{Keys: ended, Failure: "it is sealed or down"}
 		}
 		mayNeed := slices.ContainsFunc(a.Keys, func(key string) bool { return slices.Contains(ended, key) })
 		if a.Failure == "" || !mayNeed {

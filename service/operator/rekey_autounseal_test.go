@@ -59,7 +59,6 @@ func TestRekeyKeepsAutoUnseal(t *testing.T) {
 			key := withKeyFile(t)
 			own, other := &device{Provider: key, name: first}, &device{Provider: key, name: second}
 			w := newWorld(t, servicetest.Options{Provider: own, ProviderSetting: "tpm:/dev/tpm"})
-			w.TakeLevel()
 			member := w.Cluster.Node(servicetest.Options{Provider: other, ProviderSetting: "tpm:/dev/tpm"})
 			add := &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{w.KeyShare()}}
 			w.Must(t, w.Root, kms.OpAddAutoUnseal, add)

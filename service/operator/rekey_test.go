@@ -36,7 +36,6 @@ type rekeying struct {
 func newRekeying(t *testing.T) *rekeying {
 	t.Helper()
 	w := newWorld(t, servicetest.Options{})
-	w.TakeLevel()
 	c := &rekeying{world: w, second: w.Cluster.Node(servicetest.Options{}),
 		third: w.Cluster.Node(servicetest.Options{}), key: w.CreateKey(w.Alice)}
 	c.ciphertext = w.Encrypt(t, w.Alice, c.key, "before", nil)
@@ -81,7 +80,6 @@ func (c *rekeying) decryptsOn(t *testing.T, n *servicetest.Node) {
 
 func TestRekeyWaitsForAStandbySite(t *testing.T) {
 	w := newWorld(t, servicetest.Options{Sites: &servicetest.Sites{Others: []*servicetest.Site{{Name: "b"}}}})
-	w.TakeLevel()
 	made := (&rekeying{world: w}).begin(t, true)
 	finish := func(what string, b kms.Site, want kms.Code) {
 		t.Helper()

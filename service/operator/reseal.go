@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -118,9 +117,6 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 	done, err := r.Commit(ctx, func() (*gate.Change, error) {
 		if pending, err := r.View.Rekey(); err != nil || pending != nil || !due(r.View) {
 			return nil, err // A later run tries again.
-		}
-		if err := r.View.RequireLevel(level.Retirement); err != nil {
-			return nil, err
 		}
 		c := &gate.Change{Event: "terms.retired"}
 		c.Audit = append(c.Audit, r.Event("OldKeysRetired"))

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
+
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -85,7 +87,8 @@ func (c controls) resolveResource(r *gate.Request, ask *eventsQuestion, name str
 
 func (m meaning) describe(r *gate.Request, seesAll bool) *kms.AuditResource {
 	found := &kms.AuditResource{ARN: m.arn, Type: m.kind}
-	if !seesAll && strings.Split(m.arn, ":")[4] != r.Scope.Account {
+	parts, _ := awsarn.Parse(m.arn)
+	if !seesAll && parts.AccountID != r.Scope.Account {
 		found.Notes = []string{"The ARN belongs to another account, so only your account's successful calls " +
 			"are included."}
 	} else if m.kind == kms.AuditResourceOther {
@@ -184,13 +187,13 @@ func meaningsOf(r *gate.Request, name string, seesAll bool) (all []meaning, err 
 
 // meaningOf looks up an ARN, which must have all its parts.
 func meaningOf(r *gate.Request, arn string, seesAll bool) meaning {
-	parts := strings.SplitN(arn, ":", 6)
-	s := kms.Scope{Region: parts[3], Account: parts[4]}
-	if parts[1] != r.Partition || !seesAll && s.Account != r.Scope.Account {
+	parts, _ := awsarn.Parse(arn)
+	s := kms.Scope{Region: parts.Region, Account: parts.AccountID}
+	if parts.Partition != r.Partition || (!seesAll && s.Account != r.Scope.Account) {
 		s = kms.Scope{} // Nothing exists there.
 	}
-	kind, name, _ := strings.Cut(parts[5], "/")
-	kind = parts[2] + ":" + kind
+	kind, name, _ := strings.Cut(parts.Resource, "/")
+	kind = parts.Service + ":" + kind
 	switch scope, id, _ := strings.Cut(name, "/"); {
 	case kind == "kms:key":
 		_, _, err := r.LookUp(s, kms.KeyRef{ID: name})

@@ -64,9 +64,6 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.View.RequireLevelOfSetting(q.Name); err != nil {
-		return nil, err
-	}
 	if q.Name == kms.SettingAcknowledgeSites && value == "2" && r.Sites().Count() < 2 {
 		return nil, kms.Errorf(kms.CodeInvalidState, "The cluster has no second site that could acknowledge keys and "+
 			"secrets. First add nodes whose site setting names another site.")

@@ -3,7 +3,6 @@ package operator
 import (
 	"context"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -73,9 +72,6 @@ func checkVotersRemain(ctx context.Context, r *gate.Request, q *kms.SwitchoverSi
 
 // changeSites makes a change, and describes the sites after it.
 func changeSites(ctx context.Context, r *gate.Request, change func() (index uint64, err error)) (any, uint64, error) {
-	if err := r.View.RequireLevel(level.Sites); err != nil {
-		return nil, 0, err
-	}
 	index, err := change()
 	if err != nil {
 		return nil, 0, err

@@ -12,7 +12,7 @@ import (
 func (c controls) saveSnapshot(ctx context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (
 	any, uint64, error) {
 	if q.PreviousState == "" {
-		answer, err := c.cluster.SaveSnapshot(ctx, r.Call.UserAgent)
+		answer, err := c.cluster.SaveSnapshot(ctx)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -27,10 +27,6 @@ func (c controls) saveSnapshot(ctx context.Context, r *gate.Request, q *ceremony
 
 func (c controls) stageSnapshot(ctx context.Context, r *gate.Request, q *ceremony.StageSnapshotRequest) (
 	any, uint64, error) {
-	if q.Size == 0 && r.Call.WaitedForMemory {
-		q.Drill = true // The client does not say whether it is one, and earlier releases refused this part anyway.
-	}
-
 	index, err := c.cluster.StageSnapshot(ctx, q)
 	return &kms.Empty{}, index, err
 }

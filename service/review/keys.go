@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
+
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -59,10 +61,8 @@ var unreadablePolicy = &policy.Document{}
 
 // accountOf returns the account in an ARN, or "".
 func accountOf(arn string) string {
-	if parts := strings.SplitN(arn, ":", 6); len(parts) == 6 {
-		return parts[4]
-	}
-	return ""
+	parts, _ := awsarn.Parse(arn)
+	return parts.AccountID
 }
 
 func (v *review) keyTarget(k *catalog.Key) *target {

@@ -3,7 +3,6 @@ package review_test
 import (
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -16,9 +15,6 @@ func iamARN(resource string) string { return st.IAMARN(st.AliceID, resource) }
 
 func newWorld(t testing.TB) (*st.World, st.Caller) {
 	w := st.NewWorld(t, st.SessionOptions)
-	for w.State().Level() < fsm.NewestLevel {
-		w.TakeLevel()
-	}
 	return w, w.As(w.Alice)
 }
 

@@ -78,7 +78,8 @@ func readNames(r *gate.Request, prefix string, p paging.Page, folders bool) (nam
 			if skips {
 				name, denied[after] = after, true
 			}
-			if names = append(names, name); skips || len(names) == p.ReadLimit {
+			names = append(names, name)
+			if skips || len(names) == p.ReadLimit {
 				break
 			}
 		}

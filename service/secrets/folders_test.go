@@ -10,7 +10,7 @@ import (
 )
 
 func TestListingsHideDeniedFolders(t *testing.T) {
-	w, do := st.NewestWorld(t, st.Options{})
+	w, do := st.AliceWorld(t, st.Options{})
 	for _, name := range strings.Fields("a hr/pay hr/x/pay hr2 ops/hr/pay ops/z z") {
 		do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/"+name, "", 1))
 	}

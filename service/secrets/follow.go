@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -50,8 +49,8 @@ func checkMayFollow(r *gate.Request, s *kms.Secret, q *kms.ImportSecretRequest) 
 		return kms.Errorf(kms.CodeInvalidState,
 			"Cannot update %s, because it was imported from another source.", s.Name)
 	}
-	err := r.View.RequireLevel(level.FollowingImports)
-	if err == nil && len(q.Hide) > 0 {
+	var err error
+	if len(q.Hide) > 0 {
 		err = allow(r, kms.OpDeleteSecretVersions, s.Name)
 	}
 	if back := returning(s, q); err == nil && back != nil {

@@ -22,7 +22,7 @@ func hiding(numbers ...int) *kms.ImportSecretRequest {
 }
 
 func TestFollowingUndoesNothingThatWasDoneHere(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	versions := func(n ...int) any { return &kms.SecretVersionsRequest{Name: "kv/a", Versions: n} }
 	wantGone := func(numbers ...int) {
 		t.Helper()
@@ -67,17 +67,9 @@ func TestFollowingUndoesNothingThatWasDoneHere(t *testing.T) {
 	w.WantRefused(t, "after a write", do, kms.OpImportSecret, hiding(7), kms.CodeInvalidState)
 }
 
-func TestFollowingNeedsItsLevel(t *testing.T) {
-	w := servicetest.NewWorld(t, servicetest.Options{})
-	for w.State().Level() < 3 {
-		w.TakeLevel()
-	}
-	w.WantRefused(t, "at level 3", w.As(w.Root), kms.OpImportSecret, following(1), kms.CodeLevelNotTaken)
-}
-
 func TestDryRunsPassNoMoreThanImports(t *testing.T) {
 	for _, limits := range []gate.Limits{{MaxSecretBytes: 20_000}, {MaxKeys: 20}} {
-		w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: limits})
+		w, do := servicetest.AliceWorld(t, servicetest.Options{Limits: limits})
 		count := func(dryRun bool) (n int) {
 			for sum := (kms.PlannedSecrets{}); n < 100; n++ {
 				q := following(1)

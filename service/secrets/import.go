@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -59,9 +58,6 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 	c := beginChange("secret.imported")
 	s, err := findOrCreate(r, q.Name)
 	if err != nil {
-		return nil, err
-	}
-	if err := r.View.RequireLevel(level.ImportedSecrets); err != nil {
 		return nil, err
 	}
 	if err := checkMayFollow(r, s, q); err != nil {

@@ -20,7 +20,7 @@ func importRequest(name string, numbers ...int) *kms.ImportSecretRequest {
 }
 
 func TestImportKeepsNumbersAndTimes(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	q := importRequest("kv/a", 4, 5, 7, 9)
 	q.CreatedAt, q.MaxVersions, q.Metadata = new(kms.Time(1)), new(1), map[string]string{"a": "b"}
 	q.Versions[1].Value, q.Versions[1].Destroyed, q.Versions[2].DeletedAt = nil, true, new(kms.Time(8))
@@ -56,7 +56,7 @@ func TestImportKeepsNumbersAndTimes(t *testing.T) {
 }
 
 func TestTheLargestValue(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxSecretValue: kms.MaxSecretValue}})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{Limits: gate.Limits{MaxSecretValue: kms.MaxSecretValue}})
 	value := func(size int) []byte { return []byte(`{"a":"` + strings.Repeat("x", size-8) + `"}`) }
 	do.Must(t, kms.OpPutSecret, &kms.PutSecretRequest{Name: "kv/a", Value: value(kms.MaxSecretValue)})
 	got := do.Must(t, kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a"}).(*kms.GetSecretAnswer)

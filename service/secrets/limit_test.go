@@ -16,7 +16,7 @@ func sized(name string, size int) *kms.PutSecretRequest {
 }
 
 func TestSecretsAreLimitedInBytes(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxSecretBytes: 100_000}})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{Limits: gate.Limits{MaxSecretBytes: 100_000}})
 	for i := range 9 {
 		do.Must(t, kms.OpPutSecret, sized(fmt.Sprint("kv/", i), 10_000))
 	}
@@ -37,7 +37,7 @@ func TestSecretsAreLimitedInBytes(t *testing.T) {
 }
 
 func TestStoredSecretsWorkFarAboveTheLimit(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	for _, name := range []string{"kv/one", "kv/two", "kv/two"} {
 		do.Must(t, kms.OpPutSecret, sized(name, 1000))
 	}
@@ -69,7 +69,7 @@ func TestStoredSecretsWorkFarAboveTheLimit(t *testing.T) {
 
 func TestConcurrentWritesShareTheRoom(t *testing.T) {
 	options := servicetest.Options{Limits: gate.Limits{MaxSecretBytes: 40_000}}
-	w, do := servicetest.NewestWorld(t, options)
+	w, do := servicetest.AliceWorld(t, options)
 	do.Must(t, kms.OpPutSecret, sized("kv/first", 10))
 	other := w.Cluster.Node(options)
 	w.SetFaults(servicetest.BeforeFirstProposal(func() {
@@ -81,7 +81,7 @@ func TestConcurrentWritesShareTheRoom(t *testing.T) {
 }
 
 func TestSecretWithOneVersionDoesNotGrow(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	do.Must(t, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(1)})
 	for n := 1; n <= 30; n++ {
 		do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", n))

@@ -16,7 +16,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -145,17 +144,12 @@ func findOrCreate(r *gate.Request, name string) (*kms.Secret, error) {
 	if err := authorize(r, name); err != nil {
 		return nil, err
 	}
-	if err := r.View.RequireLevel(level.Secrets); err != nil {
-		return nil, err
-	}
 	s, err := r.View.Secret(r.Scope, name)
 	if !errors.Is(err, catalog.ErrNotFound) {
 		return s, err
 	}
 	s = &kms.Secret{Schema: 1, Scope: r.Scope, Name: name, Created: r.LogNow()}
-	if r.View.Taken(level.VersionGaps) {
-		s.NameFreed = r.View.DeletedAt(r.View.IDs().Secret(r.Scope, name))
-	}
+	s.NameFreed = r.View.DeletedAt(r.View.IDs().Secret(r.Scope, name))
 	return s, r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), limits.Secrets, "The account")
 }
 

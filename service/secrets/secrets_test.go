@@ -14,17 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-func TestSecretsWaitForTheirLevel(t *testing.T) {
-	w := newWorld(t, servicetest.TwoRegions)
-	w.WantRefused(t, "put", w.In(servicetest.FirstRegion), kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1),
-		kms.CodeLevelNotTaken)
-	w.WantRefused(t, "update", w.In(servicetest.FirstRegion), kms.OpUpdateSecret,
-		&kms.UpdateSecretRequest{Name: "kv/a"},
-		kms.CodeLevelNotTaken)
-}
-
 func TestSecretsKeepEveryVersion(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	name := "kv/" + strings.Repeat("n", 509)
 	for n := 1; n <= 250; n++ {
 		do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", n))
@@ -55,7 +46,7 @@ func TestSecretsKeepEveryVersion(t *testing.T) {
 }
 
 func TestSecretQuotas(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: 2}})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: 2}})
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/b", "", 1))
 	w.WantRefused(t, "a third value", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2),
@@ -73,7 +64,7 @@ func TestSecretQuotas(t *testing.T) {
 }
 
 func TestSecretRights(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	key := w.CreateKey(w.Alice)
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/own", key, 1))
 	db := w.NewUser(t, "db", `{"Version":"2012-10-17","Statement":{"Effect":"Allow",`+
@@ -116,7 +107,7 @@ func TestSecretRights(t *testing.T) {
 }
 
 func TestSecretsAndTheirKey(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/1", "", 1))
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/2", "", 1))
 	key := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{AliasName: "alias/kv/db"}).KeyID
@@ -143,7 +134,7 @@ func TestSecretsAndTheirKey(t *testing.T) {
 
 // TestSecretRaces applies another node's change between a decision and its proposal, in each test case.
 func TestSecretRaces(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	other := w.Cluster.Node(servicetest.TwoRegions)
 	// The default policy would be guarded together with the key.
 	own := kms.PolicyDocument(strings.Replace(string(servicetest.DefaultPolicy(servicetest.AliceID)), "key-default-1",
@@ -177,7 +168,7 @@ func TestSecretRaces(t *testing.T) {
 }
 
 func TestSecretListings(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	for name := range strings.FieldsSeq("kv/a kv/a-b kv/a/1 kv/a/ü/2 kv/a0 kv/gone kv2/x") {
 		do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", 1))
 	}
@@ -204,7 +195,7 @@ func TestSecretListings(t *testing.T) {
 // TestDamagedSecretIsNotMissing checks that a damaged secret is not reported as missing. A database that is told that
 // its key does not exist may create a new one.
 func TestDamagedSecretIsNotMissing(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
 	ref := w.Catalog.View().IDs().Secret(kms.Scope{Account: servicetest.AliceID, Region: servicetest.FirstRegion},
 		"kv/a")
@@ -219,7 +210,7 @@ func TestDamagedSecretIsNotMissing(t *testing.T) {
 }
 
 func TestDamagedMountRevealsNoUndoValues(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	do.Must(t, kms.OpCreateMount, &kms.CreateMountRequest{Path: "old", Type: kms.MountKV, KVVersion: new(1)})
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("old/a", "", 1))
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("old/a", "", 2))
@@ -233,7 +224,7 @@ func TestDamagedMountRevealsNoUndoValues(t *testing.T) {
 }
 
 func TestSecretsAndTheEncryptionAlgorithm(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	w, do := servicetest.AliceWorld(t, servicetest.TwoRegions)
 	key := w.CreateKey(w.Alice)
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", key, 1))
 	const use = "kms:Encrypt kms:Decrypt"

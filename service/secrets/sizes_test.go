@@ -9,7 +9,7 @@ import (
 )
 
 func TestListWithSizes(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	w, do := servicetest.AliceWorld(t, servicetest.Options{})
 	for range 3 {
 		do.Must(t, kms.OpPutSecret, sized("kv/app/large", 10<<10))
 	}

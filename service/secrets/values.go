@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/jsoncheck"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -210,11 +209,6 @@ func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, va
 // writeValue encrypts a value, writes its record and returns the size of the ciphertext.
 func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) (
 	size int, err error) {
-	if len(value) > kms.DefaultMaxSecretValue {
-		if err := r.View.RequireLevel(level.LargeValues); err != nil {
-			return 0, err
-		}
-	}
 	context := Context(s, version)
 	if err := checkKeyUse(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {
 		return 0, err

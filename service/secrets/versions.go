@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -65,7 +64,7 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 				return nil, err
 			}
 			v.DeletedAtSource = false // No import undoes what somebody has asked for here.
-			if wasDeleted && v.Deleted == 0 && v.Imported && r.View.Taken(level.FollowingImports) {
+			if wasDeleted && v.Deleted == 0 && v.Imported {
 				v.UndeletedHere = true
 			}
 		}
@@ -118,7 +117,7 @@ func undeleteVersion(r *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.Secr
 		return kms.Errorf(kms.CodeInvalidState, "Version %d of %s is destroyed and cannot be undeleted.", v.Version,
 			s.Name).Because(kms.ReasonDestroyed)
 	}
-	if v.Deleted != 0 && r.View.Taken(level.VersionGaps) {
+	if v.Deleted != 0 {
 		v.Undeleted = v.Deleted
 	}
 	v.Deleted = 0
@@ -133,9 +132,7 @@ func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretV
 	}
 	v.Destroyed = true
 	v.DeletedAtSource = false
-	if r.View.Taken(level.VersionGaps) {
-		v.DestroyedBy = kms.ByRequest
-	}
+	v.DestroyedBy = kms.ByRequest
 	ref := r.View.IDs().SecretValue(s.Scope, s.Name, v.Version)
 	return c.Destroy(r, ref, &kms.SecretValue{Schema: 1, Version: v.Version})
 }
@@ -166,9 +163,7 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, limit retention.Li
 		if err := destroyValue(r, c, s, v); err != nil {
 			return nil, err
 		}
-		if r.View.Taken(level.VersionGaps) {
-			v.DestroyedBy = kms.ByLimit
-		}
+		v.DestroyedBy = kms.ByLimit
 	}
 	if err := makeRoomInList(s); err != nil {
 		return nil, err

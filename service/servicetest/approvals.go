@@ -94,7 +94,6 @@ func ApprovalID(t testing.TB, err error) string {
 }
 
 func prepareShare(t *testing.T, w *World, who Credentials, s *Subject) {
-	takeNewestLevel(t, w, who, s)
 	s.share = w.KeyShare()
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 )
 
 // Commit appends the transactions to the log as one command, as the leader does. Lagging nodes apply the command later.
@@ -36,11 +35,6 @@ func (c *Cluster) commit(txns []*fsm.Txn) []fsm.Outcome {
 	all := make([]fsm.Txn, len(txns))
 	for i, t := range txns {
 		all[i] = *t
-		for _, g := range t.Guards {
-			if g.Kind != fsm.KindLevel && !level.Knows(c.state.View(), g.Kind) {
-				c.t.Errorf("%s guards a %v, which would stop the nodes of an earlier release", t.Event, g.Kind)
-			}
-		}
 	}
 	c.now++
 	data, err := fsm.EncodeBatch(c.now, all)

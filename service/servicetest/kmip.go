@@ -41,10 +41,9 @@ func CertificatePEM(c *tls.Certificate) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw}))
 }
 
-// NewKMIPClient takes the newest level, and creates a KMIP client in the owner's account.
+// NewKMIPClient creates a KMIP client in the owner's account.
 func (w *World) NewKMIPClient(t testing.TB, owner Credentials, name, scope string) Credentials {
 	t.Helper()
-	takeNewestLevel(nil, w, owner, nil)
 	cert := KMIPCertificate(w.accountOf(owner), name, KMIPExpiry)
 	w.Must(t, owner, kms.OpCreateKMIPClient,
 		&kms.CreateKMIPClientRequest{Name: name, Scope: scope, Certificate: CertificatePEM(cert)})
@@ -143,7 +142,7 @@ var kmipRequests = map[*kms.Operation]ValidRequest{
 		return &kms.RenameObjectRequest{ObjectID: s.Object, Name: "new-" + s.Identity}
 	}},
 
-	kms.OpCreateKMIPClient: {prepare: takeNewestLevel, Request: func(s *Subject) any {
+	kms.OpCreateKMIPClient: {Request: func(s *Subject) any {
 		return &kms.CreateKMIPClientRequest{Name: s.Identity, Scope: KMIPScope, Certificate: s.newCertificate()}
 	}},
 	kms.OpRenewKMIPClient: {prepare: prepareObject, Request: func(s *Subject) any {

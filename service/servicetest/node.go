@@ -179,14 +179,14 @@ func (m fakeCluster) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 }
 
 // SaveSnapshot implements service.Cluster.
-func (m fakeCluster) SaveSnapshot(context.Context, string) (*ceremony.SnapshotAnswer, error) {
+func (m fakeCluster) SaveSnapshot(context.Context) (*ceremony.SnapshotAnswer, error) {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}, nil
 }
 
 // OpenPrevious implements service.Cluster.
 func (m fakeCluster) OpenPrevious(ctx context.Context, _ string) (*ceremony.SnapshotAnswer, error) {
-	return m.SaveSnapshot(ctx, "")
+	return m.SaveSnapshot(ctx)
 }
 
 // AfterMerge implements service.Cluster.

@@ -216,7 +216,7 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpDeleteAlias: {Request: func(s *Subject) any { return &kms.DeleteAliasRequest{AliasName: s.Alias} }},
 	kms.OpListAliases: {Request: func(s *Subject) any { return &kms.ListAliasesRequest{KeyID: s.Name} }},
 
-	kms.OpPutSecret: {prepare: takeNewestLevel, Request: putSecret},
+	kms.OpPutSecret: {Request: putSecret},
 	kms.OpGetSecret: {prepare: prepareSecret, Request: func(s *Subject) any {
 		return &kms.GetSecretRequest{Name: "kv/" + s.Identity}
 	}},
@@ -230,7 +230,7 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 		return &kms.ImportSecretRequest{Name: "kv/imported/" + s.Identity, Versions: []kms.ImportedSecretVersion{
 			{Version: 3, Value: []byte(`{"a":"` + Message + `"}`), CreatedAt: kms.Time(1e12)}}}
 	}},
-	kms.OpCreateMount:   {prepare: takeNewestLevel, Request: createMount},
+	kms.OpCreateMount:   {Request: createMount},
 	kms.OpDescribeMount: {prepare: prepareMount, Request: mountRequest},
 	kms.OpDeleteMount:   {prepare: prepareMount, Request: mountRequest},
 	kms.OpListMounts:    {Request: func(*Subject) any { return &kms.ListMountsRequest{Limit: 9} }},
@@ -243,7 +243,7 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpUndeleteSecretVersions: {prepare: prepareSecret, Request: secretVersionsRequest},
 	kms.OpDestroySecretVersions:  {prepare: prepareSecret, Request: secretVersionsRequest},
 
-	kms.OpCreateCustomKeyStore: {prepare: takeNewestLevel, Request: func(s *Subject) any {
+	kms.OpCreateCustomKeyStore: {Request: func(s *Subject) any {
 		return CreateStoreRequest(s.Identity)
 	}},
 	kms.OpUpdateCustomKeyStore:     {prepare: prepareStore, Request: updateStoreRequest},
@@ -258,14 +258,13 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	}},
 	kms.OpListAccounts:   {Request: func(*Subject) any { return &kms.ListRequest{} }},
 	kms.OpDisableAccount: {Request: bobRequest},
-	kms.OpSuspendAccount: {prepare: takeNewestLevel, Request: bobRequest},
-	kms.OpResumeAccount:  {prepare: takeNewestLevel, Request: bobRequest},
-	kms.OpPutAuthMount: {prepare: takeNewestLevel, Request: func(*Subject) any {
+	kms.OpSuspendAccount: {Request: bobRequest},
+	kms.OpResumeAccount:  {Request: bobRequest},
+	kms.OpPutAuthMount: {Request: func(*Subject) any {
 		return &kms.PutAuthMountRequest{Path: "ci/jwt"}
 	}},
 	kms.OpListAuthMounts: {Request: func(*Subject) any { return &kms.Empty{} }},
 	kms.OpDeleteAuthMount: {prepare: func(t *testing.T, w *World, who Credentials, s *Subject) {
-		takeNewestLevel(t, w, who, s)
 		w.Must(t, w.Root, kms.OpPutAuthMount, &kms.PutAuthMountRequest{Path: "ci/jwt"})
 	}, Request: func(*Subject) any { return &kms.AuthMountRequest{Path: "ci/jwt"} }},
 	kms.OpGetSetting: {Request: func(*Subject) any {
@@ -279,20 +278,20 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpReadMembers:        {Request: func(*Subject) any { return &kms.Empty{} }},
 	kms.OpAllowMember:        {Request: func(*Subject) any { return &kms.AllowMemberRequest{Name: "node-9"} }},
 	kms.OpRemoveMember:       {Request: func(*Subject) any { return &kms.RemoveMemberRequest{Name: "node-9"} }},
-	kms.OpPromoteMember: {prepare: takeNewestLevel, Request: func(*Subject) any {
+	kms.OpPromoteMember: {Request: func(*Subject) any {
 		return &kms.MemberRequest{Name: "node-9"}
 	}},
-	kms.OpDemoteMember: {prepare: takeNewestLevel, Request: func(*Subject) any {
+	kms.OpDemoteMember: {Request: func(*Subject) any {
 		return &kms.MemberRequest{Name: "node-9"}
 	}},
 	kms.OpListSites: {Request: func(*Subject) any { return &kms.Empty{} }},
-	kms.OpSetSiteBound: {prepare: takeNewestLevel, Request: func(*Subject) any {
+	kms.OpSetSiteBound: {Request: func(*Subject) any {
 		return &kms.SetSiteBoundRequest{Site: "b", Bound: "3d"}
 	}},
-	kms.OpSwitchoverSite: {prepare: takeNewestLevel, Request: func(*Subject) any {
+	kms.OpSwitchoverSite: {Request: func(*Subject) any {
 		return &kms.SwitchoverSiteRequest{Site: "b"}
 	}},
-	kms.OpTransferLeadership: {prepare: takeNewestLevel, Request: func(*Subject) any {
+	kms.OpTransferLeadership: {Request: func(*Subject) any {
 		return &kms.TransferLeadershipRequest{Name: "node-9"}
 	}},
 	kms.OpGetLevel:  {Request: func(*Subject) any { return &kms.Empty{} }},
@@ -340,17 +339,18 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpRestoreSnapshot: {Request: func(*Subject) any {
 		return &ceremony.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}}
 	}},
-	kms.OpRelease:         {Request: func(*Subject) any { return &ceremony.ReleaseRequest{Destroy: true} }},
-	kms.OpReleaseRestored: {Request: func(*Subject) any { return &kms.Empty{} }},
-	kms.OpSeal:            {Request: func(*Subject) any { return &kms.SealRequest{} }},
+	kms.OpRelease: {Request: func(*Subject) any { return &ceremony.ReleaseRequest{Destroy: true} }},
+	kms.OpSeal:    {Request: func(*Subject) any { return &kms.SealRequest{} }},
 }
 
 // ExpectedCode returns the error code to expect for the operation's entry in ValidRequests, or "" if that request
 // succeeds.
 func ExpectedCode(op *kms.Operation) kms.Code {
 	switch {
-	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // These need a higher level than a new World has.
-		return kms.CodeLevelNotTaken
+	case op == kms.OpRekey: // The request has no real key share.
+		return kms.CodeInvalidShare
+	case op == kms.OpAddAutoUnseal: // The node has no provider.
+		return kms.CodeValidation
 	case op == kms.OpRekeyProve, op == kms.OpRekeyFinish, op == kms.OpRekeyCancel, op == kms.OpRemoveAutoUnseal:
 		// There is no pending rekey or auto-unseal key.
 		return kms.CodeNotFound
@@ -473,13 +473,11 @@ func secretVersionsRequest(s *Subject) any {
 }
 
 func prepareSecret(t *testing.T, w *World, who Credentials, s *Subject) {
-	takeNewestLevel(t, w, who, s)
 	w.Must(t, who, kms.OpPutSecret, putSecret(s))
 }
 
 // prepareManagedSecret writes a secret under the managed key, so that the key exists.
 func prepareManagedSecret(t *testing.T, w *World, who Credentials, s *Subject) {
-	takeNewestLevel(t, w, who, s)
 	w.Must(t, who, kms.OpPutSecret, PutSecretRequest("kv/"+s.Identity, "", 1))
 }
 
@@ -490,6 +488,5 @@ func createMount(s *Subject) any {
 func mountRequest(s *Subject) any { return &kms.MountRequest{Path: "team/" + s.Identity} }
 
 func prepareMount(t *testing.T, w *World, who Credentials, s *Subject) {
-	takeNewestLevel(t, w, who, s)
 	w.Must(t, who, kms.OpCreateMount, createMount(s))
 }

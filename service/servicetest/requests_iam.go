@@ -59,7 +59,6 @@ var IdentityKinds = []IdentityKind{
 }
 
 func prepareSecretID(t *testing.T, w *World, who Credentials, s *Subject) {
-	takeNewestLevel(t, w, who, s)
 	w.Must(t, who, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: s.Identity, RoleID: &s.Identity})
 	a := w.Must(t, who, kms.OpCreateSecretID, &kms.CreateSecretIDRequest{Name: s.Identity})
 	s.accessor = a.(*kms.SecretIDAnswer).Entry.Accessor
@@ -175,8 +174,8 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		}},
 
 		kms.OpDescribeAccess:  {prepare: role, Request: accessRequest},
-		kms.OpSuspendAccess:   {prepare: prepared(takeNewestLevel, role), Request: accessRequest},
-		kms.OpResumeAccess:    {prepare: prepared(takeNewestLevel, role, prepareSuspension), Request: accessRequest},
+		kms.OpSuspendAccess:   {prepare: role, Request: accessRequest},
+		kms.OpResumeAccess:    {prepare: prepared(role, prepareSuspension), Request: accessRequest},
 		kms.OpListSuspensions: {Request: func(*Subject) any { return &kms.ListRequest{} }},
 
 		kms.OpCreateSecretID: {prepare: prepared(role, prepareSecretID), Request: func(s *Subject) any {
@@ -255,9 +254,9 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		}},
 		kms.OpDeleteTrustAnchor: {prepare: do(kms.OpCreateTrustAnchor, anchor), Request: byAnchor},
 
-		kms.OpCreateAccountAlias: {prepare: takeNewestLevel, Request: named},
+		kms.OpCreateAccountAlias: {Request: named},
 		kms.OpListAccountAliases: {Request: empty},
-		kms.OpDeleteAccountAlias: {prepare: prepared(takeNewestLevel, do(kms.OpCreateAccountAlias, named)),
+		kms.OpDeleteAccountAlias: {prepare: do(kms.OpCreateAccountAlias, named),
 			Request: func(s *Subject) any { return &kms.DeleteAccountAliasRequest{AccountAlias: accountAlias(s)} }},
 
 		kms.OpSimulatePrincipalPolicy: {Request: func(s *Subject) any {

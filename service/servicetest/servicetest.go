@@ -92,8 +92,15 @@ type Cluster struct {
 	nodes []*Node     // guarded by mu
 }
 
-// New returns an initialized cluster without nodes.
+// New returns an initialized cluster without nodes, at the newest format level.
 func New(t testing.TB) *Cluster {
+	t.Helper()
+	return NewAt(t, level.Newest)
+}
+
+// NewAt is like New, for a cluster that has not finalized an upgrade. Use a level below level.Floor only to make
+// records that are older than the levels.
+func NewAt(t testing.TB, taken uint32) *Cluster {
 	t.Helper()
 	config, shares, barrier, err := seal.Initialize(seal.Params{Shares: 1, Threshold: 1, AllowSingle: true, AllowUnlocked: true})
 	if err != nil {
@@ -101,6 +108,9 @@ func New(t testing.TB) *Cluster {
 	}
 	defer barrier.Wipe()
 	c := &Cluster{t: t, seal: config, share: shares[0], state: fsm.New(fsm.Options{}), now: Epoch}
+	for c.State().Level() < taken {
+		c.TakeLevel()
+	}
 	first, err := iam.FirstRecords(barrier, Operator, c.now, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -134,11 +144,21 @@ func (c *Cluster) Barrier() *seal.Barrier {
 // KeyShare returns the single key share that unseals the nodes of a new cluster.
 func (c *Cluster) KeyShare() kms.SensitiveString { return kms.SensitiveString(c.share) }
 
-// TakeLevel moves the cluster to the next format level; see package level.
+// TakeLevel moves the cluster to the next format level. Like a leader, it records every level up to level.Floor.
 func (c *Cluster) TakeLevel() {
 	c.t.Helper()
-	id := fsm.LevelID(level.Next(c.State().Level()))
-	if o := c.Commit(&fsm.Txn{ID: NewTxnID(), Event: "level.taken", Based: c.Now(), Writes: []fsm.Write{{Kind: fsm.KindLevel, ID: id, Revision: 1, Body: []byte{0}}}}); o[0].Status != fsm.Applied {
+	txn := &fsm.Txn{ID: NewTxnID(), Event: "level.taken", Based: c.Now()}
+	add := func(number uint32) {
+		txn.Writes = append(txn.Writes,
+			fsm.Write{Kind: fsm.KindLevel, ID: fsm.LevelID(number), Revision: 1, Body: []byte{0}})
+	}
+	taken := c.State().Level()
+	for skipped := taken + 1; skipped < level.Floor; skipped++ {
+		add(skipped)
+	}
+	add(level.Next(taken))
+
+	if o := c.Commit(txn); o[0].Status != fsm.Applied {
 		c.t.Fatalf("%+v", o)
 	}
 }

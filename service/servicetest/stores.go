@@ -43,7 +43,6 @@ func KeyIn(store *kms.CustomKeyStoreRequest, externalKey string) *kms.CreateKeyR
 }
 
 func prepareStore(t *testing.T, w *World, who Credentials, s *Subject) {
-	takeNewestLevel(t, w, who, s)
 	s.Store = w.As(who).NewStore(t, s.Identity).CustomKeyStoreID
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -39,7 +39,13 @@ const (
 // NewWorld starts a cluster with one node, and creates the accounts of Alice and Bob.
 func NewWorld(t testing.TB, o Options) *World {
 	t.Helper()
-	c := New(t)
+	return NewWorldAt(t, level.Newest, o)
+}
+
+// NewWorldAt is like NewWorld, for a cluster that has not finalized an upgrade.
+func NewWorldAt(t testing.TB, taken uint32, o Options) *World {
+	t.Helper()
+	c := NewAt(t, taken)
 	n := c.Node(o)
 	return &World{c, n, n.CreateAccount(AliceID), n.CreateAccount(BobID)}
 }
@@ -76,13 +82,6 @@ const (
 
 // TwoRegions are the options of a node that serves both regions.
 var TwoRegions = Options{Regions: []string{FirstRegion, SecondRegion}}
-
-// takeNewestLevel prepares the world for operations that need the newest format level.
-func takeNewestLevel(_ *testing.T, w *World, _ Credentials, _ *Subject) {
-	for w.State().Level() < fsm.NewestLevel {
-		w.TakeLevel()
-	}
-}
 
 // Must calls an operation that has to succeed.
 func (w *World) Must(t testing.TB, who Credentials, op *kms.Operation, request any) any {
@@ -132,10 +131,9 @@ const (
 // AliceScope is Alice's account in the first region.
 var AliceScope = kms.Scope{Account: AliceID, Region: "us-east-1"}
 
-// NewestWorld returns a world at the newest level, and Alice as a caller in the first region.
-func NewestWorld(t *testing.T, o Options) (*World, Caller) {
+// AliceWorld returns a world, and Alice as a caller in the first region.
+func AliceWorld(t *testing.T, o Options) (*World, Caller) {
 	w := NewWorld(t, o)
-	takeNewestLevel(t, w, w.Alice, nil)
 	return w, w.In(FirstRegion)
 }
 

@@ -109,7 +109,7 @@ func TestGaugesAndRemedies(t *testing.T) {
 				tt.limit.Max = 10
 				defer func() { tt.limit.Max = most }()
 			}
-			w, _ := servicetest.NewestWorld(t, servicetest.Options{Limits: settings})
+			w, _ := servicetest.AliceWorld(t, servicetest.Options{Limits: settings})
 			must := func(c call) { t.Helper(); w.Must(t, w.Alice, c.op, c.request) }
 			measure := func() limits.Use {
 				return Measure(Source{View: w.Catalog.View(), Limits: settings.WithDefaults(),

@@ -103,7 +103,7 @@ func (s object) stepFolder(o Op) (bool, object) {
 	if o.Verb == Read {
 		return f.shows(o), s
 	}
-	if o.Folder.Action == UnmountInner && f.isEmptiedVersion1() { // It is refused below level 5.
+	if o.Folder.Action == UnmountInner && f.isEmptiedVersion1() { // An entry without history may still block it.
 		s.merged = o.Outcome != Refused // The model has no undo values, so only the rules in secrets.go still apply.
 		return true, s
 	}
@@ -126,8 +126,8 @@ func (f *folder) isEmptiedVersion1() bool {
 	return f.mount().Version1 && n > 0 && (f.Values[n-1] == "" || n == 1 && f.Hidden)
 }
 
-// mayTakeBack reports whether c enables a mount over a deleted or undeleted secret. That succeeds at level 5 if the
-// cluster remembers an earlier mount at the path.
+// mayTakeBack reports whether c enables a mount over a deleted or undeleted secret. That succeeds if the cluster
+// remembers an earlier mount at the path.
 func (f *folder) mayTakeBack(c FolderCall) bool {
 	n := len(f.Values)
 	return c.Action == MountInner && f.Inner == nil && !c.Transit && !c.Version1 && n > 0 &&

@@ -56,9 +56,6 @@ func (h *History) written(seen Op) time.Duration {
 
 // findReusedNumber describes a version number that names two values of a key or secret.
 func (h *History) findReusedNumber() string {
-	if h.UpgradedAt > 0 { // The levels of earlier releases leave no gaps.
-		return ""
-	}
 	for i, v := range h.KeyVersions {
 		for _, other := range h.KeyVersions[:i] {
 			if v.Key == other.Key && v.Number == other.Number && v.Material != other.Material &&

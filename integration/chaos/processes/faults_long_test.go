@@ -56,7 +56,7 @@ func idleWorld(t *testing.T, machines int) (*World, *machine) {
 	t.Cleanup(func() { must(t, w.Close()) })
 	m := w.machines[0]
 	must(t, os.Mkdir(filepath.Join(m.Dir(), chaos.DataDir), 0o700))
-	must(t, m.Start(nil, chaos.ThisRelease))
+	must(t, m.Start(nil, false))
 	return w, m
 }
 
@@ -112,7 +112,7 @@ func TestEndingsLoseWhatTheyShould(t *testing.T) {
 		if why != "" || synced+unsynced != blocks || unsynced < kept[0] || unsynced > kept[1] {
 			t.Errorf("ending %d: %d synced and %d unsynced blocks, %q", how, synced, unsynced, why)
 		}
-		must(t, errors.Join(err, os.Remove(path), m.Start(nil, chaos.ThisRelease)))
+		must(t, errors.Join(err, os.Remove(path), m.Start(nil, false)))
 	}
 }
 
@@ -120,7 +120,7 @@ func TestDownTellsLastWords(t *testing.T) {
 	_, m := idleWorld(t, 1)
 	must(t, m.halt())
 	for then, want := range map[string]string{"panic": "panic: on purpose\n\ngoroutine", "refuse": "lockstep: no (exit status 1)"} {
-		must(t, m.Start(map[string]string{"then": then}, chaos.ThisRelease))
+		must(t, m.Start(map[string]string{"then": then}, false))
 		if why := awaitDown(t, m); !strings.HasPrefix(why, want) {
 			t.Error(why)
 		}
@@ -140,9 +140,9 @@ func TestDisksRefuseWrites(t *testing.T) {
 			if said, _ := writer(m).CombinedOutput(); !strings.Contains(string(said), want) {
 				t.Errorf("%s: %s", want, said)
 			}
-			must(t, errors.Join(m.halt(), writer(m).Run(), m.Start(nil, chaos.ThisRelease)))
+			must(t, errors.Join(m.halt(), writer(m).Run(), m.Start(nil, false)))
 		}
-		must(t, errors.Join(m.Disk(chaos.DiskHealthy), writer(m).Run(), m.halt(), m.Start(nil, chaos.ThisRelease)))
+		must(t, errors.Join(m.Disk(chaos.DiskHealthy), writer(m).Run(), m.halt(), m.Start(nil, false)))
 	}
 }
 

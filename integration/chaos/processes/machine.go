@@ -63,15 +63,15 @@ func (m *machine) Addrs() (api, peer string) {
 // through a C library that could be intercepted.
 func (m *machine) Clock(time.Duration, int) error { return errors.ErrUnsupported }
 
-func (m *machine) Start(flags map[string]string, release int) error {
+func (m *machine) Start(flags map[string]string, previous bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.node != nil || m.backgroundErr != nil {
 		return cmp.Or(m.backgroundErr, errors.New("the node runs already"))
 	}
 	program := m.programs.Current
-	if release < chaos.ThisRelease {
-		program = m.programs.Earlier[release-1]
+	if previous {
+		program = m.programs.Previous
 	}
 	cmd := exec.Command(program, launch.ServerArgs(flags)...)
 	cmd.Env = []string{}                                  // Do not inherit the caller's LOCKSTEP_ variables.

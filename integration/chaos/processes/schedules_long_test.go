@@ -19,7 +19,7 @@ func TestSchedules(t *testing.T) {
 	trial, err := New(Programs{}, 1, io.Discard) // If the test must be skipped, skip it before building anything.
 	must(t, err)
 	must(t, trial.Close())
-	testcluster.Release(t, testcluster.Release1) // skips the test if the git history is missing
+	testcluster.LastRelease(t) // skips the test if the git history is missing
 	programs, err := Build(t.TempDir())
 	must(t, err)
 	var all sync.WaitGroup // t.Parallel would run only one schedule per core, but the schedules mostly wait.

@@ -26,11 +26,11 @@ import (
 
 // Programs holds the paths of the binaries that the machines run.
 type Programs struct {
-	Current string
-	Earlier []string // binaries of earlier releases, starting with release 1
+	Current  string
+	Previous string
 }
 
-// Build builds the current and earlier releases of the module that contains the working directory. The current binary
+// Build builds the current and previous releases of the module that contains the working directory. The current binary
 // goes into dir.
 func Build(dir string) (p Programs, err error) {
 	root, err := launch.Root()
@@ -41,14 +41,8 @@ func Build(dir string) (p Programs, err error) {
 	if err := launch.Build(context.Background(), dir, "cmd/lockstep"); err != nil {
 		return p, err
 	}
-	for release := 1; release <= chaos.PreviousLevel; release++ {
-		program, err := testcluster.BuildRelease(root, testcluster.Commits[release])
-		if err != nil {
-			return p, err
-		}
-		p.Earlier = append(p.Earlier, program)
-	}
-	return p, nil
+	p.Previous, err = testcluster.BuildRelease(root, testcluster.LastCommit)
+	return p, err
 }
 
 // Run plays a schedule in a new world. The nodes' log messages are also written to trace.

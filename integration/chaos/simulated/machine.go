@@ -69,7 +69,7 @@ func (m *machine) Dir() string { return m.dir }
 
 func (m *machine) Addrs() (api, peer string) { return "http://" + m.host + ":8200", m.host + ":8300" }
 
-func (m *machine) Start(flags map[string]string, release int) error {
+func (m *machine) Start(flags map[string]string, previous bool) error {
 	cfg, err := config.Load("", func(string) (string, bool) { return "", false }, flags)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	})
 	m.world.net.Revive(m.host)
 	processes.Store(m.dir, p)
-	seams := p.testHooks(cfg, release)
+	seams := p.testHooks(cfg, previous)
 	go func() {
 		for {
 			err := p.run(running, patient, cfg, seams)
@@ -98,7 +98,7 @@ func (m *machine) Start(flags map[string]string, release int) error {
 				p.exit(err)
 				return
 			}
-			seams = p.testHooks(cfg, release)
+			seams = p.testHooks(cfg, previous)
 		}
 	}()
 	return nil
@@ -129,7 +129,7 @@ func (p *process) run(running, patient context.Context, cfg config.Node, hooks s
 	return s.Run(running)
 }
 
-func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
+func (p *process) testHooks(cfg config.Node, previous bool) server.TestHooks {
 	network := p.world.net
 	s := server.TestHooks{
 		SharesProcess: true,
@@ -153,8 +153,8 @@ func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 	if cfg.KMIPListen != "" {
 		s.KMIPListener = apiListener{network.Listen(cfg.KMIPListen), p}
 	}
-	if release < chaos.ThisRelease {
-		s.Version, s.Level = "old", uint32(release)
+	if previous {
+		s.Version, s.Level = "old", chaos.PreviousLevel
 	}
 	return s
 }

@@ -13,7 +13,7 @@
 //
 // The same tests write the files in a checkout of the release, with LOCKSTEP_RELEASED set to its number. A release's
 // record replaces the previous one: move the last files to the new folder first, and the tests overwrite each only if
-// its promises hold. Only audit.txt is kept for every release, because it describes that release's stored data.
+// its promises hold.
 //
 // A deliberate break edits the record, and the changelog's section for the next release names the item in backquotes.
 package released
@@ -38,23 +38,17 @@ const Last = 9
 // same line format as those files.
 func CheckPromises(t *testing.T, name string, now []string) {
 	t.Helper()
-	CheckPromisesOf(t, Last, name, now)
-}
-
-// CheckPromisesOf is like CheckPromises, for a file that is kept for each release.
-func CheckPromisesOf(t *testing.T, release int, name string, now []string) {
-	t.Helper()
 	dir := filepath.Join(SourceDir(t), "internal", "testutil", "released")
-	path := filepath.Join(dir, fmt.Sprint("release", release), name+".txt")
+	path := filepath.Join(dir, fmt.Sprint("release", Last), name+".txt")
 	now = slices.Compact(slices.Sorted(slices.Values(now)))
-	records := os.Getenv("LOCKSTEP_RELEASED") == fmt.Sprint(release)
+	records := os.Getenv("LOCKSTEP_RELEASED") == fmt.Sprint(Last)
 
 	var broken []string
 	if _, err := os.Stat(path); err == nil || !records {
 		broken = BrokenPromises(readLines(t, path), now)
 	}
 	for _, promise := range broken {
-		t.Errorf("release %d promised that %s", release, promise)
+		t.Errorf("release %d promised that %s", Last, promise)
 	}
 	if len(broken) > 0 {
 		t.Logf("For a deliberate break, edit %s, and name the item in backquotes in CHANGELOG.md.", path)

@@ -72,7 +72,7 @@ func (c *cluster) save(t testing.TB) ([]byte, *Manifest) {
 	return out.Bytes(), m
 }
 
-// TestBackupHasTheState saves a cluster at the first format level, as during an upgrade from release 1.
+// TestBackupHasTheState saves a cluster at the first format level.
 func TestBackupHasTheState(t *testing.T) {
 	c := newCluster(t, 40)
 	file, m := c.save(t)

@@ -8,9 +8,6 @@ func ManifestOf(proof []byte) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	if isWrapper(m, proof) {
-		return nil, ErrWrapped
-	}
 	return m, m.CheckLevel()
 }
 

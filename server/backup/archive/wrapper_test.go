@@ -2,71 +2,73 @@ package archive
 
 import (
 	"bytes"
-	"crypto/rand"
-	"errors"
+	"compress/gzip"
 	"io"
 	"os"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-func TestWhoGetsAWrapper(t *testing.T) {
-	for agent, want := range map[string]bool{
-		"lockstep-cli/dev": true, "lockstep-cli/1.3.0": true, "lockstep-cli/v1.2.14": true,
-		"lockstep-cli/35f0dffa2f17": true, "lockstep-cli/1.4.0-dev": false, "lockstep-cli/v1.12.0": false,
-		"lockstep-client": false, "curl/8.5.0": false, "": false,
-	} {
-		if NeedsWrapper(agent, 4) != want {
-			t.Errorf("%q at level 4: want %v", agent, want)
-		}
-		if NeedsWrapper(agent, 3) {
-			t.Errorf("%q gets a wrapper at level 3, which release 3 could not restore after a rollback", agent)
-		}
-	}
+// wrapperOfThreeParts returns a wrapped backup of level 6 with three keys, and its key shares.
+func wrapperOfThreeParts() (file []byte, shares []string) {
+	packed := must(os.ReadFile("testdata/wrapped-parts.backup.gz"))
+	file = must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(packed)))))
+	return file, strings.Fields(string(must(os.ReadFile("testdata/wrapped-parts.shares"))))
 }
 
-func TestWrapper(t *testing.T) {
-	c := newCluster(t, 3)
-	plain, m := c.save(t)
-	var out bytes.Buffer
-	if err := WriteWrapped(&out, c.state.View(), time.UnixMilli(m.Made), "a", "1.0", c.barrier.BackupMAC); err != nil {
+func isWhole(file []byte) bool {
+	f, err := Open(bytes.NewReader(file), int64(len(file)))
+	return err == nil && f.Verify() == nil
+}
+
+func TestWrapperOfSeveralParts(t *testing.T) {
+	file, shares := wrapperOfThreeParts()
+	f := must(Open(bytes.NewReader(file), int64(len(file))))
+	if err := f.Verify(); err != nil {
 		t.Fatal(err)
 	}
-	f := must(Open(bytes.NewReader(out.Bytes()), int64(out.Len())))
-	if _, _, err := Load(f.Snapshot(), f.Proof); err != nil || f.Manifest != *m || !bytes.Contains(plain, f.Proof) {
-		t.Errorf("the backup inside: %+v, %v", f.Manifest, err)
+	state, m, err := Load(f.Snapshot(), f.Proof)
+	if err != nil {
+		t.Fatal(err)
 	}
-	outer := must(openFrame(bytes.NewReader(out.Bytes()), int64(out.Len())))
-	if err := outer.Verify(); err != nil || outer.Manifest.Keys != 3 || outer.Manifest.Index != m.Index {
-		t.Errorf("what an earlier release sees: %+v, %v", outer.Manifest, err)
+	if m.Level != 6 || m.Keys != 3 || m.Version != "1.9.0" || m.Size <= 2*partSize {
+		t.Errorf("got %+v, want the backup inside", m)
 	}
-	if _, _, err := Load(outer.Snapshot(), outer.Proof); !errors.Is(err, ErrWrapped) {
-		t.Errorf("loading the wrapper as a state: %v", err)
+
+	config := must(SealConfig(state.View()))
+	barrier := must(UnlockAndAuthenticate(config, f.Proof, shares, true))
+	defer barrier.Wipe()
+	key, _ := state.View().Get(fsm.KindKey, "\x00\x02")
+	plain, err := barrier.Open(uint8(fsm.KindKey), "\x00\x02", key.Revision, key.Body)
+	if err != nil || string(plain) != "key" {
+		t.Errorf("got %q and %v, want the key", plain, err)
+	}
+
+	outer := must(openFrame(bytes.NewReader(file), int64(len(file))))
+	if _, err := UnlockAndAuthenticate(config, outer.Proof, shares, true); err == nil {
+		t.Error("the wrapper itself passes as a state to restore")
 	}
 }
 
-func TestWrapperParts(t *testing.T) {
-	config := must(SealConfig(newCluster(t, 0).state.View()))
-	for _, size := range []int64{1, partSize - 1, partSize, partSize + 1, 5 * partSize, 5*partSize + 7} {
-		content := make([]byte, size)
-		rand.Read(content)
-		write := func(w io.Writer) error {
-			_, err := w.Write(content)
-			return err
-		}
-		var out bytes.Buffer
-		if err := wrap(&out, &Manifest{Keys: 20_000}, config, size, write); err != nil {
-			t.Fatal(err)
-		}
-		outer := must(openFrame(bytes.NewReader(out.Bytes()), int64(out.Len())))
-		if err := outer.Verify(); err != nil {
-			t.Errorf("%d bytes: %v", size, err)
-		}
-		parts := partReader(must(fsm.LocateBodies(outer.snapshot, fsm.KindMaterial)))
-		if got, err := io.ReadAll(io.NewSectionReader(parts, 0, size+1)); err != nil || !bytes.Equal(got, content) {
-			t.Errorf("%d bytes came back as %d others: %v", size, len(got), err)
+func TestDamagedPartOfAWrapper(t *testing.T) {
+	file, _ := wrapperOfThreeParts()
+	outer := must(openFrame(bytes.NewReader(file), int64(len(file))))
+	parts := must(fsm.LocateBodies(outer.snapshot, fsm.KindMaterial))
+	if len(parts) != 3 {
+		t.Fatalf("got %d parts, want 3", len(parts))
+	}
+
+	for _, part := range parts {
+		_, offset, size := part.Outer()
+		first := int64(len(magic)) + offset
+		for _, at := range []int64{first - 1, first, first + size/2, first + size - 1, first + size} {
+			file[at] ^= 1
+			if isWhole(file) || isWhole(file[:at]) {
+				t.Errorf("byte %d of %d may be damaged or missing", at, len(file))
+			}
+			file[at] ^= 1
 		}
 	}
 }
@@ -74,16 +76,12 @@ func TestWrapperParts(t *testing.T) {
 // TestGoldenWrapper reads a wrapper around level-1000.backup, and damages each of its bytes in turn.
 func TestGoldenWrapper(t *testing.T) {
 	file := must(os.ReadFile("testdata/wrapped.backup"))
-	whole := func(file []byte) bool {
-		f, err := Open(bytes.NewReader(file), int64(len(file)))
-		return err == nil && f.Verify() == nil
-	}
-	if !whole(file) || must(Open(bytes.NewReader(file), int64(len(file)))).Manifest.Level != 1000 {
+	if !isWhole(file) || must(Open(bytes.NewReader(file), int64(len(file)))).Manifest.Level != 1000 {
 		t.Fatal("it does not hold the backup")
 	}
 	for i := range file {
 		file[i] ^= 1 << (i % 8)
-		if whole(file) || whole(file[:i]) {
+		if isWhole(file) || isWhole(file[:i]) {
 			t.Fatalf("byte %d of %d may be damaged or missing", i, len(file))
 		}
 		file[i] ^= 1 << (i % 8)

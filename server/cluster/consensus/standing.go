@@ -34,7 +34,7 @@ type progressAnswer struct {
 	End    logEnd `cbor:"4,keyasint"` // the end of the responder's log
 	Term   uint64 `cbor:"5,keyasint"` // the latest term that the responder has seen
 
-	WriteTime time.Duration `cbor:"6,keyasint,omitempty"` // see electionTimer.writeTime; 0 up to release 3
+	WriteTime time.Duration `cbor:"6,keyasint,omitempty"` // see electionTimer.writeTime
 	Voters    []raft.Server `cbor:"7,keyasint,omitempty"` // the voters that the responder knows
 }
 
@@ -100,7 +100,7 @@ func (n *Node) reportProgress(ctx context.Context, s raft.Server) (progressAnswe
 	if err == nil && answer.Forgot {
 		q, answer, err = n.reportProgressOnce(ctx, s)
 	}
-	if err != nil && !rpc.UnknownMethod(err) { // Earlier releases record no progress.
+	if err != nil {
 		return progressAnswer{}, err
 	}
 

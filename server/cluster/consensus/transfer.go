@@ -51,8 +51,7 @@ func (n *Node) triggerElection(to raft.Server, term uint64) error {
 	ctx, cancel := context.WithTimeout(n.ctx, 2*n.cfg.Raft.ElectionTimeout)
 	defer cancel()
 	for end := n.end(); ; {
-		// Release 1 does not report the end of its log.
-		if a, err := n.reportProgress(ctx, to); err == nil && (a.NodeID == "" || !a.End.before(end)) {
+		if a, err := n.reportProgress(ctx, to); err == nil && !a.End.before(end) {
 			break
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -108,7 +107,7 @@ func (n Node) FormerStates(v *fsm.View) []Former {
 		}
 	}
 	noted := slices.ContainsFunc(all, func(f Former) bool { return f.ID == n.NodeID })
-	if n.LeftBehind && !noted && level.Taken(v, level.Rejoins) {
+	if n.LeftBehind && !noted {
 		all = append(all, Former{ID: n.NodeID, Site: n.Site})
 	}
 	return all

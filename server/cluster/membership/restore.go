@@ -56,9 +56,5 @@ func boundNote(v *fsm.View, site string, body []byte) string {
 		return ""
 	}
 	bound := time.Duration(b.Value) * time.Millisecond
-	if v.Level() < fsm.RestoredBoundsLevel {
-		return fmt.Sprintf("the revocation bound of site %s is not restored: 'lockstep operator site bound %[1]s %v'",
-			site, bound)
-	}
 	return fmt.Sprintf("the revocation bound of site %s is restored to %v", site, bound)
 }

@@ -22,7 +22,8 @@ func TestRestoreNotes(t *testing.T) {
 			t.Errorf("want %q, got %q", want, got)
 		}
 	}
-	if got := RestoreNote(v, boundID("b"), rpc.Encode(Bound{Value: 5000})); !strings.Contains(got, "bound b 5s") {
-		t.Errorf("below level 4: %q", got)
+	got := RestoreNote(v, boundID("b"), rpc.Encode(Bound{Value: 5000}))
+	if !strings.Contains(got, "b is restored to 5s") {
+		t.Errorf("a bound: %q", got)
 	}
 }

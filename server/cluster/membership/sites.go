@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -112,7 +111,7 @@ func Failover(v *fsm.View, epoch uint64, voters, survivorIDs []string) *fsm.Txn 
 func AfterRecovery(v *fsm.View, name string) (writes []fsm.Write) {
 	all := All(v)
 	for _, n := range all {
-		if n.Removed || n.NodeID == "" || !level.Taken(v, level.Sites) {
+		if n.Removed || n.NodeID == "" || v.Level() < fsm.FailoverLevel {
 			continue
 		}
 		if n.LeftBehind = n.Name != name; all[name].Vote == VoteTaken {

@@ -17,7 +17,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -97,7 +96,7 @@ func (pr *Proposer) Close() { pr.queue.close() }
 // The parameter membership marks a change of the cluster's members. Other writes are blocked while the nodes' states
 // differ and none has a majority. Membership changes stay allowed, because the repair needs them.
 //
-// The error is an *rpc.Error, or a *kms.Error if t needs a level that the cluster has not reached.
+// The error is an *rpc.Error.
 func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (fsm.Outcome, error) {
 	if err := pr.cfg.CheckCanPropose(); err != nil {
 		return fsm.Outcome{}, err
@@ -108,11 +107,6 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (f
 	}
 	if err != nil {
 		return fsm.Outcome{}, rpc.Errorf(rpc.KindInvalid, "invalid transaction: %v", err)
-	}
-	if !membership || !t.TakesLevel() { // A caller that raises the level has already checked with the nodes.
-		if err := level.AllowWrites(pr.cfg.FSM.View(), t); err != nil {
-			return fsm.Outcome{}, err
-		}
 	}
 	p := newPending(t, wire)
 	p.membership = membership
@@ -279,13 +273,9 @@ func (pr *Proposer) submitBatch(stamp func() int64, batch []*pendingTxn) bool {
 	for i, p := range batch {
 		txns[i] = *p.txn
 	}
-	encode := fsm.EncodeBatch
-	if level.Taken(pr.cfg.FSM.View(), level.ShortBatches) {
-		encode = fsm.EncodeShortBatch
-	}
 	// Each transaction is already encoded in p.encoded, but encoding it again costs only 0.2 µs. Doing so validates it
 	// once more, which matters because no node can skip a bad log entry.
-	data, err := encode(stamp(), txns)
+	data, err := fsm.EncodeShortBatch(stamp(), txns)
 	if err != nil {
 		pr.failBatch(batch, rpc.Errorf(rpc.KindInvalid, "invalid transaction: %v", err), false)
 		return true

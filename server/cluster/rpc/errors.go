@@ -100,9 +100,6 @@ func AsNoMember(err error) error {
 	return err
 }
 
-// UnknownMethod reports whether err means that the called node runs a release without that method.
-func UnknownMethod(err error) bool { return codeOf(err) == transport.CodeUnknownMethod }
-
 // Retryable reports whether a request that failed with err may succeed on another node, or later on the same node.
 func Retryable(err error) bool {
 	switch KindOf(err) {

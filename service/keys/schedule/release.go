@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -23,7 +22,6 @@ const maxHeldListed = 1000
 // Bind adds the operations that release held deletions.
 func Bind(t *gate.Table) {
 	t.Handlers[kms.OpRelease] = gate.Admin(nil, release, gate.AuditResponse(releaseAudit))
-	t.Handlers[kms.OpReleaseRestored] = gate.Admin(nil, releaseRestored)
 }
 
 func releaseAudit(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
@@ -65,13 +63,9 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 // reasonsToHold returns a warning for each place that may have a cancellation which the cluster lacks.
 func reasonsToHold(v *fsm.View, sites []kms.Site) (warnings []string) {
 	for _, s := range sites {
-		nodes := s.Unmerged
-		if !level.Taken(v, level.Rejoins) {
-			nodes = s.LeftBehind
-		}
-		if len(nodes) > 0 {
+		if len(s.Unmerged) > 0 {
 			warnings = append(warnings, fmt.Sprintf("The changes on %s are not merged, and may include cancelled "+
-				"deletions. 'lockstep doctor' shows how to merge them.", strings.Join(nodes, ", ")))
+				"deletions. 'lockstep doctor' shows how to merge them.", strings.Join(s.Unmerged, ", ")))
 		}
 	}
 	v.Ascend(fsm.KindOpenItem, "", func(fsm.ID, fsm.Record) bool {
@@ -80,21 +74,6 @@ func reasonsToHold(v *fsm.View, sites []kms.Site) (warnings []string) {
 		return false
 	})
 	return warnings
-}
-
-// releaseRestored is like release, but its request has no way to confirm the destruction of keys. It therefore fails if
-// the release would destroy any.
-func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
-	answer, index, err := release(ctx, r, &ceremony.ReleaseRequest{})
-	if err != nil {
-		return nil, 0, err
-	}
-	if a := answer.(*ceremony.ReleaseAnswer); !a.Released {
-		return nil, 0, kms.Errorf(kms.CodeConflict, "Resuming scheduled key deletions would immediately destroy keys "+
-			"whose deletion date has passed (%d). Nothing was changed. To review and confirm these deletions, run "+
-			"'lockstep operator snapshot release' with an up-to-date CLI.", a.Passed)
-	}
-	return &kms.Empty{}, index, nil
 }
 
 // describeHeldDeletions returns a response that lists the deletions and expiries that need an operator's approval at
@@ -114,7 +93,7 @@ func describeHeldDeletions(r *gate.Request, clock fsm.Clock, now int64) *ceremon
 		a.List = hex.EncodeToString(list.Sum(nil)[:16])
 	}
 	if ahead := r.View.LogTime() - now; ahead > fsm.TimeAhead {
-		a.AheadSeconds, a.SetBack = ahead/1000, r.View.Taken(level.SeenTime)
+		a.AheadSeconds, a.SetBack = ahead/1000, true
 	}
 	return a
 }
@@ -124,11 +103,8 @@ func putMark(v *fsm.View, id fsm.ID, body string) fsm.Write {
 }
 
 // planHold returns the change that resumes backups and rotations, and holds every pending deletion. It uses the hold of
-// a recovery, which nodes of earlier releases also honor.
+// a recovery.
 func planHold(r *gate.Request, now int64, a *ceremony.ReleaseAnswer) (*gate.Change, error) {
-	if err := r.View.RequireLevel(level.SeenTime); err != nil {
-		return nil, err
-	}
 	v := r.View.State()
 	clock := r.Node.Seen(v)
 	clock.Seen = cmp.Or(clock.Seen, now)

@@ -23,34 +23,9 @@ import (
 // pageSize is the number of records per request for commands that read many records.
 const pageSize = 1000
 
-// event holds the fields of an audit record that the commands show.
+// event is an audit record.
 type event struct {
-	Time      time.Time `json:"eventTime"`
-	ID        string    `json:"eventID"`
-	RequestID string    `json:"requestID"`
-	Name      string    `json:"eventName"`
-	Source    string    `json:"sourceIPAddress"`
-	ErrorCode string    `json:"errorCode"`
-	ReadOnly  bool      `json:"readOnly"`
-	Account   string    `json:"recipientAccountId"`
-	Identity  struct {
-		Type        string `json:"type"`
-		PrincipalID string `json:"principalId"`
-		ARN         string `json:"arn"`
-		AccountID   string `json:"accountId"`
-		AccessKeyID string `json:"accessKeyId"`
-	} `json:"userIdentity"`
-	Resources []struct {
-		ARN string `json:"ARN"`
-	} `json:"resources"`
-	Additional struct {
-		Node  string `json:"node"`
-		Seq   uint64 `json:"seq"`
-		Claim struct {
-			ARN string `json:"arn"`
-		} `json:"claimedIdentity"`
-	} `json:"additionalEventData"`
-
+	names.Record
 	raw json.RawMessage
 }
 
@@ -69,22 +44,24 @@ func readEvent(raw json.RawMessage) (e event, err error) {
 // principal returns the best available name of the caller. For a principal of another account, it returns the account
 // and the principal id.
 func (e *event) principal() string {
-	if e.Identity.Type == "AWSAccount" && e.Identity.PrincipalID != e.Identity.AccountID {
-		return e.Identity.AccountID + " " + e.Identity.PrincipalID
+	if e.UserIdentity.Type == "AWSAccount" && e.UserIdentity.PrincipalID != e.UserIdentity.AccountID {
+		return e.UserIdentity.AccountID + " " + e.UserIdentity.PrincipalID
 	}
-	return cmp.Or(e.Identity.ARN, e.Identity.AccessKeyID, e.Identity.PrincipalID, e.Identity.Type)
+	return cmp.Or(e.UserIdentity.ARN, e.UserIdentity.AccessKeyID, e.UserIdentity.PrincipalID, e.UserIdentity.Type)
 }
 
 // shownPrincipal is like principal, but prefers a claim to nothing. Reports must not use it.
 func (e *event) shownPrincipal(short func(arn string) string) string {
-	if claim := e.Additional.Claim.ARN; claim != "" && e.principal() == "Unknown" {
+	if claim := e.AdditionalEventData.ClaimedIdentity.ARN; claim != "" && e.principal() == "Unknown" {
 		return "unverified:" + short(claim)
 	}
 	return short(e.principal())
 }
 
+func (e *event) result() string { return cmp.Or(string(e.ErrorCode), "ok") }
+
 // isUnknown reports whether the call neither succeeded nor failed, as far as the node knows.
-func (e *event) isUnknown() bool { return e.ErrorCode == string(kms.CodeOutcomeUnknown) }
+func (e *event) isUnknown() bool { return e.ErrorCode == kms.CodeOutcomeUnknown }
 
 // filters holds the flags that select records.
 type filters struct {
@@ -195,7 +172,7 @@ func (c commands) hides(q *kms.LookupEventsRequest, raw json.RawMessage) bool {
 		return false
 	}
 	e, err := readEvent(raw)
-	return err == nil && e.Name == names.HeadEvent
+	return err == nil && e.EventName == names.HeadEvent
 }
 
 const timeLayout = "2006-01-02T15:04:05.999Z07:00"
@@ -210,17 +187,7 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 		t, err = time.Parse(time.DateOnly, text)
 	}
 	if err != nil {
-		var ago time.Duration
-		if days, ok := strings.CutSuffix(text, "d"); ok {
-			var n int
-			n, err = strconv.Atoi(days)
-			ago = time.Duration(n) * 24 * time.Hour
-			if n < 0 || n > 36500 {
-				err = strconv.ErrRange
-			}
-		} else {
-			ago, err = time.ParseDuration(text)
-		}
+		ago, err := kms.ParseDuration(text)
 		if err != nil || ago < 0 {
 			return "", cli.UsageErrorf("--%s must be a time (2026-11-26T20:53:13Z), a date (2026-11-26) or a "+
 				"duration before now (90s, 1h, 30d), not %q", flag, text)
@@ -282,8 +249,9 @@ func (t *eventTable) write(events []event) error {
 		if len(e.Resources) > 0 {
 			resource = e.Resources[0].ARN
 		}
-		rows = append(rows, []string{e.Time.UTC().Format("2006-01-02T15:04:05.000Z"), e.Name, cmp.Or(e.ErrorCode, "ok"),
-			cmp.Or(e.Source, "-"), cmp.Or(e.shownPrincipal(strings.Clone), "-"), cmp.Or(resource, "-"), e.ID})
+		rows = append(rows, []string{e.EventTime.UTC().Format("2006-01-02T15:04:05.000Z"), e.EventName, e.result(),
+			cmp.Or(e.SourceIPAddress, "-"), cmp.Or(e.shownPrincipal(strings.Clone), "-"), cmp.Or(resource, "-"),
+			e.EventID})
 	}
 	for _, row := range rows {
 		t.widths = append(t.widths, make([]int, len(row)-len(t.widths))...)
@@ -314,14 +282,14 @@ func (t *eventTable) writeNarrow(events []event) error {
 	const indent = "  "
 	var b strings.Builder
 	for _, e := range events {
-		own := func(account string) bool { return account == e.Account }
-		cells := []string{e.Time.UTC().Format("2006-01-02T15:04:05.000Z"), e.Name, cmp.Or(e.ErrorCode, "ok"),
-			e.shownPrincipal(func(arn string) string { return cli.ShortARN(arn, own) }), e.Source}
+		own := func(account string) bool { return account == e.RecipientAccountID }
+		cells := []string{e.EventTime.UTC().Format("2006-01-02T15:04:05.000Z"), e.EventName, e.result(),
+			e.shownPrincipal(func(arn string) string { return cli.ShortARN(arn, own) }), e.SourceIPAddress}
 		if len(e.Resources) > 0 {
 			cells = append(cells, cli.ShortARN(e.Resources[0].ARN, own))
 		}
 		var words []string
-		for _, cell := range append(cells, "id "+e.ID) {
+		for _, cell := range append(cells, "id "+e.EventID) {
 			if cell != "" {
 				words = append(words, cli.Cell(cell))
 			}

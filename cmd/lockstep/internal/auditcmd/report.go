@@ -45,13 +45,13 @@ type principalUsage struct {
 
 func (u *principalUsage) add(e *event) {
 	if u.Calls == 0 {
-		u.First, u.Last = e.Time, e.Time
+		u.First, u.Last = e.EventTime, e.EventTime
 	}
-	if e.Time.Before(u.First) {
-		u.First = e.Time
+	if e.EventTime.Before(u.First) {
+		u.First = e.EventTime
 	}
-	if e.Time.After(u.Last) {
-		u.Last = e.Time
+	if e.EventTime.After(u.Last) {
+		u.Last = e.EventTime
 	}
 	u.Calls++
 	switch {
@@ -59,13 +59,13 @@ func (u *principalUsage) add(e *event) {
 		u.Unknown++
 	case e.ErrorCode != "":
 		u.Refused++
-	case e.Name == kms.OpGetSecret.Name || e.Name == kms.OpGetObject.Name:
+	case e.EventName == kms.OpGetSecret.Name || e.EventName == kms.OpGetObject.Name:
 		u.ValueReads++
 	case !e.ReadOnly:
 		u.Changes++
 	}
-	u.Operations[e.Name]++
-	u.Sources[e.Source]++
+	u.Operations[e.EventName]++
+	u.Sources[e.SourceIPAddress]++
 }
 
 func (c commands) report() *cobra.Command {
@@ -124,7 +124,7 @@ standard error.
 					}
 					u.add(&e)
 					r.Records++
-					scan.lastRecordTime = e.Time
+					scan.lastRecordTime = e.EventTime
 				}
 				scan.report(r.Records)
 				return true, nil
@@ -139,7 +139,7 @@ standard error.
 			incomplete := complete.checkSearch(r.SilentNodes, r.gaps())
 			if c.Width() == 0 && !c.WantsJSON() && r.about().Type == kms.AuditResourceKey {
 				if incomplete == nil {
-					defer r.printSummary(c.Err) // Scripts for releases 1 to 4 take every line for a caller.
+					defer r.printSummary(c.Err) // A script takes every line for a caller.
 				}
 				return cmp.Or(c.Print(r, r.printTable), incomplete)
 			}

@@ -141,7 +141,7 @@ func (l *recordPrinter) warnOfGaps(say func(string)) {
 	}
 	oldest, _ := readEvent(l.oldest)
 	gaps := slices.DeleteFunc(slices.Clone(l.Coverage.Gaps), func(g kms.AuditGap) bool {
-		return l.Truncated && g.Until != nil && g.Until.Before(oldest.Time)
+		return l.Truncated && g.Until != nil && g.Until.Before(oldest.EventTime)
 	})
 	for _, gap := range names.Gaps(&kms.AuditCoverage{Gaps: gaps}) {
 		say("Warning: " + gap)

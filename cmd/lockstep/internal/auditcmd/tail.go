@@ -164,17 +164,17 @@ func (t *tailer) poll(ctx context.Context) (fresh []event, err error) {
 			if t.isNew(e) {
 				fresh = append(fresh, *e)
 			} else {
-				met[e.Additional.Node] = true
+				met[e.AdditionalEventData.Node] = true
 			}
 		}
-		deep := len(events) > 0 && events[len(events)-1].Time.Before(since)
+		deep := len(events) > 0 && events[len(events)-1].EventTime.Before(since)
 		return !deep && (len(met) < len(t.nodes) || len(met) == 0)
 	})
 	if err != nil {
 		return nil, err // No state was updated, so the next poll sees the same records.
 	}
 	slices.Reverse(fresh)
-	slices.SortStableFunc(fresh, func(a, b event) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(fresh, func(a, b event) int { return a.EventTime.Compare(b.EventTime) })
 	for i := range fresh {
 		t.markSeen(&fresh[i])
 	}
@@ -207,30 +207,30 @@ func (t *tailer) forEachPage(ctx context.Context, take func([]event) bool) (sile
 // isNew reports whether a record has not been shown yet. If a node lost its files and restarted its numbering, its new
 // records are recognized by their time.
 func (t *tailer) isNew(e *event) bool {
-	last, known := t.nodes[e.Additional.Node]
+	last, known := t.nodes[e.AdditionalEventData.Node]
 	if e.isUnknown() { // An interrupted call is found only later, under its earlier number.
-		return !slices.Contains(t.unknown, e.ID) && e.Time.After(t.startTime.Add(-clockSkewMargin))
+		return !slices.Contains(t.unknown, e.EventID) && e.EventTime.After(t.startTime.Add(-clockSkewMargin))
 	}
 	if !known {
-		return e.Time.After(t.startTime)
+		return e.EventTime.After(t.startTime)
 	}
-	return e.Additional.Seq > last.seq || e.Time.After(last.time.Add(clockSkewMargin))
+	return e.AdditionalEventData.Seq > last.seq || e.EventTime.After(last.time.Add(clockSkewMargin))
 }
 
 func (t *tailer) markSeen(e *event) {
 	if e.isUnknown() {
-		t.unknown = append(t.unknown, e.ID)
+		t.unknown = append(t.unknown, e.EventID)
 	}
-	last := t.nodes[e.Additional.Node]
-	if e.Additional.Seq > last.seq || e.Time.After(last.time.Add(clockSkewMargin)) {
-		last.seq = e.Additional.Seq
+	last := t.nodes[e.AdditionalEventData.Node]
+	if e.AdditionalEventData.Seq > last.seq || e.EventTime.After(last.time.Add(clockSkewMargin)) {
+		last.seq = e.AdditionalEventData.Seq
 	}
-	if e.Time.After(last.time) {
-		last.time = e.Time
+	if e.EventTime.After(last.time) {
+		last.time = e.EventTime
 	}
-	t.nodes[e.Additional.Node] = last
-	if e.Time.After(t.newestTime) {
-		t.newestTime = e.Time
+	t.nodes[e.AdditionalEventData.Node] = last
+	if e.EventTime.After(t.newestTime) {
+		t.newestTime = e.EventTime
 	}
 }
 

@@ -168,7 +168,7 @@ func TestParseTime(t *testing.T) {
 func TestTailShowsAnInterruptedCallOnce(t *testing.T) {
 	now := time.Now()
 	tail := &tailer{startTime: now, nodes: map[string]nodeCursor{"": {seq: 9, time: now}}}
-	e := &event{ID: "1", Time: now, ErrorCode: "outcome_unknown"}
+	e := &event{EventID: "1", EventTime: now, ErrorCode: "outcome_unknown"}
 	isNew := tail.isNew(e)
 	if tail.markSeen(e); !isNew || tail.isNew(e) {
 		t.Errorf("new at first: %v, and again: %v", isNew, tail.isNew(e))

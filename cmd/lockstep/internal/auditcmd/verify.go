@@ -16,12 +16,6 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// verifyResult is the JSON output of 'audit verify'.
-type verifyResult struct {
-	Whole bool `json:"whole"` // no node has a fault
-	*verify.Report
-}
-
 func (c commands) verify() *cobra.Command {
 	var o verify.Options
 	var checkpoint string
@@ -109,7 +103,7 @@ func (c commands) verifyFiles(args []string, o verify.Options, complete complete
 		return err
 	}
 	faults := r.Faults()
-	err = c.Print(verifyResult{len(faults) == 0, r}, func(w io.Writer) { printVerifyReport(w, r, o) })
+	err = c.Print(r, func(w io.Writer) { printVerifyReport(w, r, o) })
 	if err == nil && len(faults) > 0 {
 		err = fmt.Errorf("the audit log failed verification: %v", faults[0])
 	}

@@ -165,7 +165,7 @@ func (a commands) merge(cmd *cobra.Command, c *client.Client, f *archive.File, r
 		}
 		if err == nil && answer.Merged && r.RepeatRevocations {
 			a.SayAwaited(meta)
-			advice = OpenItemAdvice(ctx, a.App, meta.Addr, *answer)
+			advice = OpenItemAdvice(*answer)
 		} else if err == nil && !r.RepeatRevocations {
 			advice = "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n"
 			if r.Unsigned && len(slices.DeleteFunc(slices.Clone(answer.Open), isRecorded)) > 0 {

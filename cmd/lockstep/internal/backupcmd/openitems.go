@@ -1,7 +1,6 @@
 package backupcmd
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -17,8 +16,6 @@ Accept each open item, repeat its change manually, or dismiss it:
   lockstep operator open-item accept ID...
   lockstep operator open-item dismiss ID...
 `
-
-const openItemsLevel = 5
 
 // ListOpenItems prints a heading and the items, if there are any.
 func ListOpenItems(w io.Writer, heading string, items []ceremony.OpenItem) {
@@ -49,7 +46,7 @@ func ListOpenItems(w io.Writer, heading string, items []ceremony.OpenItem) {
 }
 
 // listUnapplied lists each change that the cluster still lacks once. Open repeats Missing in other words, but omits
-// dismissed items, and is absent before release 5.
+// dismissed items.
 func listUnapplied(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	missing := slices.DeleteFunc(slices.Clone(answer.Missing), func(d ceremony.Difference) bool {
 		same := func(item ceremony.OpenItem) bool { return item.What == d.What && item.Name == d.Name }
@@ -67,30 +64,11 @@ func listUnapplied(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 
 func isRecorded(item ceremony.OpenItem) bool { return item.ID != "" }
 
-// OpenItemAdvice says what to do after the node at addr has merged states that were left behind.
-func OpenItemAdvice(ctx context.Context, a *cli.App, addr string, merges ...ceremony.MergeSnapshotAnswer) string {
+// OpenItemAdvice says what to do after merges of states that were left behind.
+func OpenItemAdvice(merges ...ceremony.MergeSnapshotAnswer) string {
 	recorded := func(m ceremony.MergeSnapshotAnswer) bool { return slices.ContainsFunc(m.Open, isRecorded) }
-	switch {
-	case slices.ContainsFunc(merges, recorded):
-		return OpenItemCommands + "To list them again:\n  lockstep operator open-item list\n"
-	case len(merges) > 0 && !recordsOpenItems(ctx, a, addr):
-		return `
-Below level 5, the cluster does not record unapplied changes, and those changes
-may not all be listed. Manually repeat the revocations and other changes that
-you need, or finish the upgrade and run this command again within 30 days.
-To check the cluster's storage format level:
-  lockstep operator level
-`
+	if !slices.ContainsFunc(merges, recorded) {
+		return ""
 	}
-	return ""
-}
-
-// recordsOpenItems asks for the level, because an older node's response looks like one with nothing missing.
-func recordsOpenItems(ctx context.Context, a *cli.App, addr string) bool {
-	c, err := a.ConnectAnonymously(addr)
-	if err != nil {
-		return false
-	}
-	h, err := c.Health(ctx)
-	return err == nil && h.Level != nil && h.Level.Taken >= openItemsLevel
+	return OpenItemCommands + "To list them again:\n  lockstep operator open-item list\n"
 }

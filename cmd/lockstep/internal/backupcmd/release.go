@@ -1,7 +1,6 @@
 package backupcmd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,10 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -52,7 +49,7 @@ pending deletion on hold, including those that were not held before.`,
 				return err
 			}
 			q := &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes && !hold, HoldDeletions: hold}
-			answer, err := releaseHeldDeletions(cmd.Context(), c, q)
+			answer, err := c.Release(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
@@ -80,25 +77,7 @@ pending deletion on hold, including those that were not held before.`,
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "list the deletions that are on hold, without resuming them")
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the destruction of keys whose deletion date has passed")
 	cmd.Flags().BoolVar(&hold, "hold-deletions", false, "resume backups and key rotations, but hold pending deletions")
-	return cli.Calls(cmd, "Release", "ReleaseRestored")
-}
-
-// releaseHeldDeletions asks the cluster to resume the held deletions. A node that runs an older version of Lockstep has
-// only ReleaseRestored, which cannot list the keys that it would destroy. releaseHeldDeletions therefore falls back to
-// ReleaseRestored only if the user gave --yes.
-func releaseHeldDeletions(ctx context.Context, c *client.Client, q *ceremony.ReleaseRequest) (*ceremony.ReleaseAnswer,
-	error) {
-	answer, err := c.Release(ctx, q)
-	switch {
-	case q.HoldDeletions && (kms.CodeOf(err) == kms.CodeInvalidRequest || kms.CodeOf(err) == kms.CodeNotFound):
-		return nil, fmt.Errorf("--hold-deletions needs release 5; specify an upgraded node with --addr: %w", err)
-	case kms.CodeOf(err) != kms.CodeNotFound:
-		return answer, err
-	case q.DryRun || !q.Destroy:
-		return nil, errors.New("this node runs an earlier release and cannot list the keys that would be destroyed: " +
-			"specify an upgraded node with --addr, or review 'lockstep key list' and add --yes")
-	}
-	return &ceremony.ReleaseAnswer{Released: true, Keys: []ceremony.HeldKey{}}, c.ReleaseRestored(ctx)
+	return cli.Calls(cmd, "Release")
 }
 
 // confirmRelease asks the user to confirm the keys that would be destroyed immediately. Without a terminal, it prints
@@ -158,9 +137,6 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer, hold bool) 
 	ahead := time.Duration(answer.AheadSeconds) * time.Second
 	switch {
 	case ahead == 0:
-	case !answer.SetBack:
-		fmt.Fprintf(w, "The cluster's time stays %v ahead. To set it back, raise the cluster to\nlevel 3 ('lockstep "+
-			"operator level') and run this command again.\n", ahead)
 	case answer.Released:
 		fmt.Fprintf(w, "The cluster's time was set back by %v.\n", ahead)
 	default:
@@ -181,9 +157,6 @@ func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer, hold bool) 
 
 // printPaused says how to resume the work that a restore has paused. The first command never resumes a held deletion.
 func printPaused(w io.Writer, answer *ceremony.ReleaseAnswer, hold bool) {
-	if answer.Paused == nil && !answer.Released {
-		fmt.Fprintln(w, "This node is too old to report paused backups here. Run 'lockstep doctor'.")
-	}
 	if answer.Paused == nil || !*answer.Paused {
 		return
 	}

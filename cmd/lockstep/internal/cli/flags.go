@@ -1,13 +1,13 @@
 package cli
 
 import (
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // guardFlags names the flags without which a command checks less, acts on more, or puts a secret elsewhere.
@@ -78,16 +78,14 @@ func AcceptDays(cmd *cobra.Command) {
 
 type daysValue struct{ pflag.Value }
 
-var daysPattern = regexp.MustCompile(`^\d{1,5}d$`)
-
 // Set implements pflag.Value.
 func (v daysValue) Set(text string) error {
-	if !daysPattern.MatchString(text) {
+	d, err := kms.ParseDuration(text)
+	switch {
+	case err != nil || !strings.HasSuffix(text, "d"):
 		return v.Value.Set(text)
+	case v.Type() == "duration":
+		return v.Value.Set(d.String())
 	}
-	days, _ := strconv.Atoi(strings.TrimSuffix(text, "d")) // The pattern has matched.
-	if v.Type() == "duration" {
-		return v.Value.Set(strconv.Itoa(24*days) + "h")
-	}
-	return v.Value.Set(strconv.Itoa(days))
+	return v.Value.Set(strings.TrimSuffix(text, "d"))
 }

@@ -262,6 +262,7 @@ func (a *App) readDecoded(file string, decode func([]byte) ([]byte, error)) ([]b
 	if err != nil {
 		return nil, err
 	}
+	defer clear(raw)
 	b, err := decode(raw)
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", inputName(file), err)
@@ -304,6 +305,7 @@ func DecodeBase64(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the input %w", err)
 	}
+	defer clear(b)
 	out, err := base64.StdEncoding.DecodeString(string(bytes.Join(bytes.Fields(b), nil)))
 	if err != nil {
 		return nil, fmt.Errorf("the input is not standard base64")

@@ -160,7 +160,7 @@ func (d *cluster) checkRange(first int) error {
 }
 
 func (d *cluster) loadSecrets() error {
-	raw, err := text.ReadFile(filepath.Join(d.dir, "dev.json"), text.MaxFileBytes)
+	raw, err := text.ReadText(filepath.Join(d.dir, "dev.json"), text.MaxFileBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

@@ -35,10 +35,13 @@ of 'lockstep operator rekey'.`,
 				if err != nil {
 					return err
 				}
-				if all, err = text.Decode(all); err != nil {
+				defer clear(all)
+				decoded, err := text.Decode(all)
+				if err != nil {
 					return fmt.Errorf("standard input %w", err)
 				}
-				given = string(all)
+				defer clear(decoded)
+				given = string(decoded)
 			}
 			var shares []string
 			for _, word := range sharetext.Split(given) {

@@ -41,7 +41,7 @@ func (o *options) resolveLayout(given func(flag string) bool) error {
 		return nil // The folder has no cluster yet. Other errors are reported when the file is read.
 	}
 	file := filepath.Join(o.dataDir, layoutFile)
-	raw, err := text.ReadFile(file, text.MaxFileBytes)
+	raw, err := text.ReadText(file, text.MaxFileBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		if o.sites > 0 {
 			return cli.UsageErrorf("%s has a cluster without sites; choose another --data folder", o.dataDir)

@@ -11,6 +11,8 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
@@ -81,16 +83,12 @@ func openAge(in io.Reader) (io.Reader, error) {
 	switch {
 	case len(start) == 0:
 		return nil, errors.New("the input is empty")
-	case bytes.HasPrefix(bytes.TrimSpace(bytes.TrimPrefix(start, []byte("\uFEFF"))), []byte(armor.Header)):
-		if bytes.HasPrefix(start, []byte("\uFEFF")) {
-			_, _ = r.Discard(len("\uFEFF")) // The bytes are in the buffer.
-		}
-		return armor.NewReader(r), nil
+	case bytes.HasPrefix(bytes.TrimSpace(saved), []byte(armor.Header)):
+		return armor.NewReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop))), nil
 	case bytes.HasPrefix(start, []byte(ageIntro+"v1\n")), strings.HasPrefix(ageIntro+"v1\n", string(start)):
 		return r, nil
 	case bytes.Contains(saved, []byte(armor.Header)):
-		return nil, errors.New("the armored file is UTF-16 or has text before its BEGIN line: save it as UTF-8, " +
-			"starting with that line")
+		return nil, errors.New("the armored file has text before its BEGIN line: remove that text")
 	case bytes.HasPrefix(saved, []byte(ageIntro+"v1")), bytes.HasPrefix(start, []byte(ageIntro+"v1\r")):
 		return nil, errors.New("the file was damaged by a text conversion, such as PowerShell's > or git's line " +
 			"ending conversion: get the original file. To prevent such damage, encrypt with --out or --armor")

@@ -60,9 +60,6 @@ its position, starting at 0.`,
 		return err
 	}, func(w io.Writer, answer *kms.SimulateAnswer) {
 		table(w, answer)
-		if answer.Access == "" {
-			a.Warn("Warning: conditional access was not checked, because the node runs release 4 or earlier.")
-		}
 		a.warnOf(r.Action, answer.Warning)
 	})
 }

@@ -33,11 +33,12 @@ var (
 	base64Text    = regexp.MustCompile(`^([\w+/-]+\s*\n\s*)*[\w+/-]+={0,2}$`) // also base64url, which has no padding
 )
 
-// bareText returns the text in a file without the blanks and quotes around it, or nil if the file is binary.
+// bareText copies the text in a file without the blanks and quotes around it, or returns nil if the file is binary.
 func bareText(file []byte) []byte {
 	decoded, err := text.Decode(file)
 	isControl := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
 	if err != nil || !utf8.Valid(decoded) || bytes.ContainsFunc(decoded, isControl) {
+		clear(decoded)
 		return nil
 	}
 	return bytes.Trim(decoded, " \t\u00a0\r\n\"'")
@@ -46,6 +47,7 @@ func bareText(file []byte) []byte {
 // decode returns the key in a file.
 func (e encoding) decode(file []byte) ([]byte, error) {
 	bare := bareText(file)
+	defer clear(bare)
 	switch {
 	case e == encodingRaw:
 		return file, nil
@@ -72,7 +74,9 @@ func (e encoding) decode(file []byte) ([]byte, error) {
 
 // hasMargins reports whether a file seems to include what an editor or a shell adds to a key.
 func hasMargins(file []byte) bool {
-	if bare := bareText(file); bare != nil {
+	bare := bareText(file)
+	defer clear(bare)
+	if bare != nil {
 		return len(bare) != len(file)
 	}
 	// A random key may end with any byte, but its length is a multiple of 4.
@@ -85,6 +89,7 @@ const dropMargins = "save the key without line endings, blanks, quotes, NAME= or
 // checkUnambiguous refuses a file whose bytes may not be the key that the user means.
 func checkUnambiguous(file []byte) error {
 	bare := bareText(file)
+	defer clear(bare)
 	looksLike := encodingBase64
 	switch {
 	case hexText.Match(bare):

@@ -110,6 +110,7 @@ func parseText(file []byte) (keyFile, error) {
 		}
 		return keyFile{}, errOtherForm
 	}
+	defer clear(content)
 	content = bytes.TrimSpace(content)
 	has := func(s string) bool { return bytes.Contains(content, []byte(s)) }
 	switch {

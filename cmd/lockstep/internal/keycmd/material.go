@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -86,12 +85,8 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at.UTC(), nil
 	}
-	if number, ok := strings.CutSuffix(text, "d"); ok {
-		if n, err := strconv.ParseUint(number, 10, 16); err == nil && n > 0 {
-			return now.Add(time.Duration(n) * 24 * time.Hour).UTC().Truncate(time.Second), nil
-		}
-	}
-	if d, err := time.ParseDuration(text); err == nil && d > 0 {
+	d, err := kms.ParseDuration(text)
+	if err == nil && d > 0 {
 		return now.Add(d).UTC().Truncate(time.Second), nil
 	}
 	return time.Time{}, cli.UsageErrorf(
@@ -284,8 +279,7 @@ func encodePublicKey(format string, der []byte) []byte {
 
 func encodeJWK(answer *kms.GetPublicKeyAnswer) ([]byte, error) {
 	if answer.JWK == nil {
-		return nil, fmt.Errorf("the node returned no JWK for this %s key: ML-KEM keys have none, and nodes before "+
-			"release 8 return none; use --format pem", answer.KeySpec)
+		return nil, fmt.Errorf("an %s key has no JWK form: use --format pem", answer.KeySpec)
 	}
 	encoded, err := json.Marshal(answer.JWK)
 	return append(encoded, '\n'), err

@@ -40,10 +40,6 @@ func rotated(k *kms.KeyMetadata) string {
 		return fmt.Sprintf("Rotated the key to version %d, which encrypts once the other sites have it.",
 			k.WaitingVersions[n-1])
 	}
-	if k.CurrentKeyVersion == 0 { // from a node before release 8
-		return "Rotated the key."
-	}
-
 	return fmt.Sprintf("Rotated the key to version %d. The rotation retires no earlier version.", k.CurrentKeyVersion)
 }
 

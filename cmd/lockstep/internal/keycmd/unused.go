@@ -37,10 +37,7 @@ func readUsage(ctx context.Context, c *client.Client) (*usageListing, error) {
 	search := &kms.SearchKeysRequest{Usage: true, Limit: 100}
 	for page, err := range cli.Pages(ctx, c, (*client.Client).SearchKeys, search, &search.Marker,
 		func(page *kms.SearchKeysAnswer) string { return page.NextMarker }) {
-		if code := kms.CodeOf(err); code == kms.CodeInvalidRequest || code == kms.CodeNotFound {
-			return nil, fmt.Errorf("listing usage requires release 5 on the nodes; until then, "+
-				"run 'lockstep key last-usage KEY' for each key: %w", err)
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 		l.Keys = append(l.Keys, page.Keys...)
@@ -116,8 +113,8 @@ func (a commands) listUsage(ctx context.Context, unused time.Duration) error {
 		}
 	}
 	if l.SilentNodes > 0 {
-		a.Say(fmt.Sprintf("Warning: usage is missing from %d of the nodes (unreachable, sealed or older than "+
-			"release 5). Check 'lockstep status' and try again.", l.SilentNodes))
+		a.Say(fmt.Sprintf("Warning: usage is missing from %d of the nodes (unreachable or sealed). "+
+			"Check 'lockstep status' and try again.", l.SilentNodes))
 	}
 	if len(l.Keys) > 0 {
 		a.Remark("Usage records can be incomplete after a node crashes. Stored data may still need an unused key, " +

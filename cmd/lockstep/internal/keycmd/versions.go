@@ -33,7 +33,7 @@ func readVersionUses(ctx context.Context, c *client.Client, key string) versionU
 	case err != nil:
 		return versionUses{Unknown: strings.TrimSuffix(cli.OneLine(err), ".")}
 	case answer.VersionUsage == nil:
-		return versionUses{Unknown: "the key has no earlier symmetric version, or the node predates release 8"}
+		return versionUses{Unknown: "the key has no earlier symmetric version"}
 	}
 
 	uses := versionUses{Usage: answer.VersionUsage}
@@ -74,12 +74,8 @@ func (u versionUses) print(w io.Writer, isShown func(kms.VersionUse) bool) {
 		fmt.Fprintf(w, "This covers only %s. Check the key's other regions with --region.\n", u.onlyIn)
 	}
 	if silent := u.Usage.SilentNodes; len(silent) > 0 {
-		fmt.Fprintf(w, "Warning: uses are unknown on nodes that did not respond, are sealed or are older than "+
-			"release 9: %s.\n", strings.Join(silent, ", "))
-	}
-	if u.Usage.Warnings == nil {
-		fmt.Fprintln(w, "Warning: the node predates release 9, so requested versions, refused calls and nodes that "+
-			"are out of contact are unknown.")
+		fmt.Fprintf(w, "Warning: uses are unknown on nodes that did not respond or are sealed: %s.\n",
+			strings.Join(silent, ", "))
 	}
 	for _, warning := range u.Usage.Warnings {
 		fmt.Fprintf(w, "Warning: %s\n", cli.Cell(warning))

@@ -21,10 +21,8 @@ func Recipients(ctx context.Context, c *client.Client) []string {
 	defer cancel()
 	answer, err := c.UnsealRecipients(ctx)
 	switch {
-	case err != nil && (cli.IsTransient(err) || ctx.Err() != nil):
-		return []string{"The nodes that will receive the shares could not be listed: " + cli.OneLine(err)}
 	case err != nil:
-		return []string{"This node does not report which nodes will receive the shares. It may run an older release."}
+		return []string{"The nodes that will receive the shares could not be listed: " + cli.OneLine(err)}
 	case len(answer.Recipients) == 0:
 		return nil
 	}

@@ -204,7 +204,7 @@ func (a commands) checkConsole(ctx context.Context, addr string, o loginOptions)
 		return errors.New("the role name or account name is not valid")
 	}
 	if answer.StatusCode == http.StatusNotFound && o.console == "" {
-		return errors.New("a login needs the console, but the node has 'console: false' or runs an older release; " +
+		return errors.New("a login needs the console, but the node has 'console: false'; " +
 			"specify another address with --console")
 	}
 	return nil

@@ -41,7 +41,7 @@ func (o *vaultOutcome) differs(format string, args ...any) {
 
 // takesMinVersions reports whether a run raises a key's minimum versions to Vault's. A saved file may be out of date.
 func (m *vaultMigration) takesMinVersions(here *kms.KeyMetadata) bool {
-	return m.level.follows() && m.server != nil && !here.RotatedAfterMove && !here.OwnMinimums
+	return m.server != nil && !here.RotatedAfterMove && !here.OwnMinimums
 }
 
 // followMinVersions repeats the last import of a target with Vault's minimum versions, now that all versions are here.
@@ -86,7 +86,6 @@ func (m *vaultMigration) compareState(ctx context.Context, k *vaultKey, t vaultT
 	o *vaultOutcome) {
 	higher, lower := k.minVersionDifferences(here, higherInVault), k.minVersionDifferences(here, lowerInVault)
 	switch {
-	case !m.level.hasWholeKeys():
 	case m.server == nil:
 		o.Notes = slices.Concat(o.Notes, higher, lower)
 	case m.dryRun && !m.verify && m.takesMinVersions(here):

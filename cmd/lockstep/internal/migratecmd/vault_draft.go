@@ -29,10 +29,6 @@ func (o vaultOptions) checksAccess() bool { return o.draftFile != "" || o.verify
 
 // describeMounts tells the draft what decides on access to each mount besides the policies.
 func (r *vaultRun) describeMounts(ctx context.Context) {
-	if r.report.Region == "" && r.draftFile != "" {
-		r.remark("The permissions apply in every region, because the responding node runs an older release. Create a " +
-			"new draft after the upgrade.")
-	}
 	for i := range r.report.Mounts {
 		m := &r.report.Mounts[i]
 		if m.Engine == vaultdraft.KVVersion1 {

@@ -31,7 +31,6 @@ type kvMigration struct {
 	server         *vaultServer
 	isVersion1     bool
 	dryRun, verify bool
-	follows        bool   // whether the cluster's level lets secrets follow Vault
 	source         string // identifies the Vault; "" if it does not tell
 	isGone         bool   // whether Vault no longer has the mount
 	planned        *plannedSecrets
@@ -47,10 +46,9 @@ type kvOutcome struct {
 	Moved   int    `json:"versions_moved"`
 	Present int    `json:"versions_present"`
 	// Hidden lists the soft-deleted versions, whose values Vault does not hand out.
-	Hidden  []int    `json:"versions_hidden,omitempty"`
-	Expires bool     `json:"expires,omitempty"` // Vault will hide a version later, and the cluster will not.
-	Error   string   `json:"error,omitempty"`
-	Notes   []string `json:"notes,omitempty"` // the differences, where scripts for release 3 look for them
+	Hidden  []int  `json:"versions_hidden,omitempty"`
+	Expires bool   `json:"expires,omitempty"` // Vault will hide a version later, and the cluster will not.
+	Error   string `json:"error,omitempty"`
 	// Removed lists the versions that this run hides here, because Vault no longer serves them.
 	Removed     []int    `json:"versions_removed,omitempty"`
 	Differences []string `json:"differences,omitempty"` // what is still not as in Vault
@@ -181,7 +179,6 @@ func (m *kvMigration) run(ctx context.Context, path string) kvOutcome {
 			e.Result = "to be " + e.Result
 		}
 	}
-	e.Notes = e.Differences
 	return e.kvOutcome
 }
 

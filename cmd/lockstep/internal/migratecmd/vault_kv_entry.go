@@ -51,7 +51,7 @@ func (e *kvEntry) move(ctx context.Context) (err error) {
 	}
 	defer clear(value)
 	isForeign := e.here.Source != "" && e.here.Source != e.source
-	e.follow = e.follows && mayFollow(e.there, e.here, e.source)
+	e.follow = mayFollow(e.there, e.here, e.source)
 	switch {
 	case e.there == nil && (e.isNew || isForeign && e.source != "" || e.isGone && e.here.Source == ""):
 		return errNotOfThisMove
@@ -83,8 +83,8 @@ func (e *kvEntry) moveRemoval(ctx context.Context) error {
 			served = append(served, v.Version)
 		}
 	}
-	// Release 3 marks no value of version 1 as imported, and its nodes show that mark for none.
-	mayBeMoved := slices.ContainsFunc(e.here.Versions, isImported) || e.isVersion1 || !e.follows
+	// Release 3 marked no value of version 1 as imported.
+	mayBeMoved := slices.ContainsFunc(e.here.Versions, isImported) || e.isVersion1
 	if !mayBeMoved && !e.verify || e.isVersion1 && !e.follow && !isServed(newestOf(e.here)) {
 		return nil
 	}
@@ -307,11 +307,10 @@ func (e *kvEntry) send(ctx context.Context, q *kms.ImportSecretRequest) (err err
 	if q.Follow = e.follow; q.Follow {
 		q.Source = e.source
 	}
-	switch {
-	case !e.dryRun:
-		_, err = e.cluster.ImportSecret(ctx, q)
-	case e.follows:
+	if e.dryRun {
 		err = e.preview(ctx, q)
+	} else {
+		_, err = e.cluster.ImportSecret(ctx, q)
 	}
 	e.changes = true
 	return err

@@ -200,9 +200,6 @@ func (r *vaultRun) secretIDTimes(ctx context.Context, role string) (all []time.T
 
 // verifySuspensions reports the secret ids and subjects that cannot log in at a method because they are suspended.
 func (r *vaultRun) verifySuspensions(ctx context.Context, m *vaultdraft.Method, here vaultdraft.Installed) error {
-	if r.level.read(ctx, r.cluster); r.level.taken > 0 && r.level.taken < 5 { // Suspensions need level 5.
-		return nil
-	}
 	issuers, q := map[string]bool{"auth/" + m.Path: true}, &kms.ListRequest{}
 	for _, p := range here.Providers {
 		issuers[p.ARN] = p.URL == here.Mount.Issuer

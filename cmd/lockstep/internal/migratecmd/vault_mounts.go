@@ -38,8 +38,6 @@ func (r *vaultRun) enableMount(ctx context.Context, q *kms.CreateMountRequest) e
 	case r.verify:
 		r.report.addDifference("%s/ is not enabled in Lockstep.", q.Path)
 		return nil
-	case r.dryRun && !r.level.follows():
-		return nil
 	}
 	q.DryRun = r.dryRun
 	if _, err = r.cluster.CreateMount(ctx, q); kms.CodeOf(err) == kms.CodeDryRun {
@@ -87,7 +85,7 @@ func (r *vaultRun) enableKVMount(ctx context.Context, m *kvMigration, entry vaul
 	q := &kms.CreateMountRequest{Path: mount, Type: kms.MountKV}
 	switch {
 	case len(own.Names) > 0 || here.EnabledAt != nil:
-	case m.isVersion1 && m.follows:
+	case m.isVersion1:
 		q.Description, q.KVVersion = &entry.Description, new(1)
 		q.Tuning = map[string]string{"options.version": entry.Options.Version, refreshSetting: entry.refresh()}
 		here = &kms.MountAnswer{KVVersion: 1, Tuning: q.Tuning}
@@ -123,7 +121,7 @@ func (r *vaultRun) compareKVMount(m *kvMigration, entry vaultMountEntry, config 
 	switch {
 	case theirs != ours:
 		r.report.addDifference("%s/ is KV version %d in Vault, but version %d in Lockstep, so its clients need other "+
-			"paths. If no client uses the Lockstep mount yet, run this command (requires cluster level 4): 'lockstep "+
+			"paths. If no client uses the Lockstep mount yet, run this command: 'lockstep "+
 			"mount tune %[1]s --kv-version %[2]d'",
 			mount, theirs, ours)
 	case m.isVersion1 && here.Tuning[refreshSetting] != entry.refresh():
@@ -138,7 +136,7 @@ func (r *vaultRun) compareKVMount(m *kvMigration, entry vaultMountEntry, config 
 
 func (r *vaultRun) newKVMigration(mount string) *kvMigration {
 	return &kvMigration{cluster: r.cluster, server: r.server.at(mount), dryRun: r.dryRun, verify: r.verify,
-		follows: r.level.follows(), source: r.source, planned: &r.planned}
+		source: r.source, planned: &r.planned}
 }
 
 func (r *vaultRun) moveKVMount(ctx context.Context, mount string, entry vaultMountEntry, parts []string) error {
@@ -248,13 +246,8 @@ func (r *vaultRun) followRemovedMounts(ctx context.Context, theirs map[string]va
 	return nil
 }
 
-// adviseOnSecrets says what the cluster's level and settings mean for the secrets of this run.
+// adviseOnSecrets says what the cluster's settings mean for the secrets of this run.
 func (r *vaultRun) adviseOnSecrets(ctx context.Context) {
-	if !r.level.follows() {
-		r.report.addWarning("Until the cluster is upgraded to level 4, entries that were removed or replaced in " +
-			"Vault are only reported, and a dry run does not check names and limits.")
-		return
-	}
 	a, err := r.cluster.GetSetting(ctx, &kms.SettingRequest{Name: kms.SettingRequireMounts})
 	if err != nil || a.Value != "true" { // Only operators may read the setting.
 		r.report.addNote("Vault refuses a write to a mistyped mount. To make Lockstep refuse such writes in all " +

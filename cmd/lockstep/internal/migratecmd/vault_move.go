@@ -25,7 +25,6 @@ type vaultMigration struct {
 	keysFromFiles map[string]*vaultKey // the keys read from files
 	targetMount   string               // the mount that gets the keys in the cluster
 	selectedNames []string             // names of the keys in this run
-	level         clusterLevel         // read before the first key is moved
 	source        string               // as in vaultRun
 }
 
@@ -72,9 +71,6 @@ func (m *vaultMigration) move(ctx context.Context, o *vaultOutcome) error {
 	if slices.Contains(m.rsaSignKeys, k.Name) && slices.Contains(m.rsaDecryptKeys, k.Name) {
 		return errors.New("list the key in either --rsa-sign or --rsa-decrypt, not both: with either flag, the key " +
 			"can both sign and decrypt through the Vault API")
-	}
-	if err := m.checkLevel(ctx, k, o); err != nil {
-		return err
 	}
 	// Vault cannot undo making a key exportable, so such a key first gets all checks and warnings of a dry run.
 	if refusal := m.checkExportable(k); refusal != nil {
@@ -168,9 +164,6 @@ func (m *vaultMigration) fetchMaterial(ctx context.Context, k *vaultKey, o *vaul
 		}
 	}
 	isWanted := m.copyHMACKeys || m.exportMethod != vaultByWrapping
-	if !m.level.hasWholeKeys() { // Only NAME-hmac could hold them.
-		isWanted = m.makesHMACKey(k)
-	}
 	if k.Type == vaultHMAC || !isWanted {
 		return nil
 	}
@@ -192,9 +185,6 @@ func (m *vaultMigration) warnOfMissingHMACKeys(k *vaultKey, o *vaultOutcome) {
 	case m.verify:
 		o.addWarning("NO HMACS unless an earlier run has copied the HMAC key that Vault stores with each key " +
 			"version. --verify cannot check for these keys. If applications use HMACs, make the last run with --hmac.")
-	case !m.level.hasWholeKeys():
-		o.addWarning(vaultNoHMACs + "If applications use HMACs, run the command again after the upgrade to cluster " +
-			"level 3.")
 	case m.server == nil && k.HMAC == nil:
 		o.addWarning(vaultNoHMACs + "A saved export lacks the HMAC keys. If applications use HMACs, migrate a saved " +
 			"backup.")
@@ -319,7 +309,7 @@ func (m *vaultMigration) vaultImport(k *vaultKey, t vaultTarget, n int) *kms.Vau
 	if t.spec == kms.SymmetricDefault {
 		v.Cipher = k.Type
 	}
-	if !m.level.hasWholeKeys() || t.isCopy { // A node of release 2 refuses the other members.
+	if t.isCopy {
 		return v
 	}
 	v.Convergent, v.MinEncryptionVersion = k.Convergent && t.spec == kms.SymmetricDefault, k.MinEncryption

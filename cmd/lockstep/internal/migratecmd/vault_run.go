@@ -22,7 +22,6 @@ type vaultRun struct {
 	server   *vaultServer // nil if the keys come from files
 	progress io.Writer
 	report   vaultReport
-	level    clusterLevel
 	// source identifies the Vault and its namespace, so that a run against another one changes nothing that came from
 	// this one. It is the accessor of sys/, or "" if that is not listed.
 	source        string
@@ -95,7 +94,6 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 	}
 	r.source = mounts["sys/"].Accessor
 	r.report.Source = r.source
-	r.level.read(ctx, r.cluster)
 	parts, err := selectParts(mounts, r.only)
 	if err != nil {
 		return err
@@ -113,7 +111,7 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 			r.moveMount(ctx, mount, entry, parts[path])
 		}
 	}
-	if r.only == nil && r.seesAllMounts && r.source != "" && r.level.follows() {
+	if r.only == nil && r.seesAllMounts && r.source != "" {
 		if err := r.followRemovedMounts(ctx, mounts); err != nil {
 			r.report.addGap("Could not check for mounts that were removed from Vault: %s", cli.OneLine(err))
 		}
@@ -171,8 +169,7 @@ func (r *vaultRun) moveMount(ctx context.Context, mount string, entry vaultMount
 }
 
 func (r *vaultRun) newMigration(from, to string) *vaultMigration {
-	m := &vaultMigration{vaultOptions: r.vaultOptions, cluster: r.cluster, targetMount: to, level: r.level,
-		source: r.source}
+	m := &vaultMigration{vaultOptions: r.vaultOptions, cluster: r.cluster, targetMount: to, source: r.source}
 	if m.mount = from; r.server != nil {
 		m.server = r.server.at(from)
 	}

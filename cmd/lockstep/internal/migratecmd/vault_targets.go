@@ -2,19 +2,17 @@ package migratecmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A transit key becomes one or more keys in the cluster, its targets. NAME has all versions, except that below level 3
-// an asymmetric or HMAC key holds only one. On request, each older version of such a key is also the key NAME-vN,
-// which is the only way for the REST and AWS APIs to reach it.
+// A transit key becomes one or more keys in the cluster, its targets. NAME has all versions. On request, each older
+// version of an asymmetric or HMAC key is also the key NAME-vN, which is the only way for the REST and AWS APIs to
+// reach it.
 
 // vaultTarget is a key in the cluster and the range of versions to import into it.
 type vaultTarget struct {
@@ -34,54 +32,6 @@ type vaultTarget struct {
 // vaultHMACSuffix ends the name of the separate key for a transit key's HMAC keys.
 const vaultHMACSuffix = "-hmac"
 
-// maxEarlyHMACKey is the length in bytes of the longest HMAC key that a cluster takes below level 3.
-const maxEarlyHMACKey = 128
-
-// clusterLevel is what a migration knows about the cluster's level.
-type clusterLevel struct {
-	isRead bool
-	taken  uint32 // 0 if the node did not tell
-}
-
-// hasWholeKeys reports whether one key can hold all that a transit key has.
-func (l clusterLevel) hasWholeKeys() bool { return l.taken >= 3 }
-
-// follows reports whether the cluster can repeat Vault's removals, serve KV version 1, and check a dry run.
-func (l clusterLevel) follows() bool { return l.taken >= 4 }
-
-func (l *clusterLevel) read(ctx context.Context, c *client.Client) {
-	if l.isRead {
-		return
-	}
-	l.isRead = true
-	if h, err := c.ClusterHealth(ctx); err == nil && h.CanServeCrypto {
-		if l.taken = 1; h.Level != nil {
-			l.taken = h.Level.Taken
-		}
-	}
-}
-
-// checkLevel refuses a key that the cluster's level cannot hold. The level comes from the node's health, which needs no
-// permission. If it is unknown, keys are moved as for level 2, which a later run can complete.
-func (m *vaultMigration) checkLevel(ctx context.Context, k *vaultKey, o *vaultOutcome) error {
-	m.level.read(ctx, m.cluster)
-	if m.level.taken == 0 {
-		o.addWarning("The nodes did not report the cluster level, so the migration assumes level 2. Run the command " +
-			"again against a node that is serving requests.")
-	}
-	const wait = "Migrate the key after the cluster is upgraded to level %d"
-	switch {
-	case m.level.hasWholeKeys():
-	case m.level.taken == 1:
-		return fmt.Errorf("the cluster is at level 1, which does not support Vault keys. "+wait, 2)
-	case k.Derived && !k.isSymmetric():
-		return fmt.Errorf("cluster level 2 does not support derived signing keys. "+wait, 3)
-	case k.Type == vaultHMAC && max(k.Size, len(k.Material[k.Latest])) > maxEarlyHMACKey:
-		return fmt.Errorf("cluster level 2 does not support HMAC keys of more than %d bytes. "+wait, maxEarlyHMACKey, 3)
-	}
-	return nil
-}
-
 // makesHMACKey reports whether the HMAC keys of k become a separate key, which offers them to the other APIs.
 func (m *vaultMigration) makesHMACKey(k *vaultKey) bool {
 	return m.copyHMACKeys && k.Type != vaultHMAC && (m.server == nil || m.exportMethod != vaultByWrapping)
@@ -89,7 +39,7 @@ func (m *vaultMigration) makesHMACKey(k *vaultKey) bool {
 
 // makesVersionKeys reports whether older versions become keys of their own.
 func (m *vaultMigration) makesVersionKeys() bool {
-	return !m.level.hasWholeKeys() || (m.versionKeys && m.targetMount == kms.TransitMount)
+	return m.versionKeys && m.targetMount == kms.TransitMount
 }
 
 // planTargets returns the keys to create in the cluster for the transit key k. The first has k's name.
@@ -102,7 +52,7 @@ func (m *vaultMigration) planTargets(k *vaultKey) ([]vaultTarget, error) {
 	case k.Type == vaultHMAC:
 		t.usage = kms.GenerateVerifyMac
 	}
-	if k.Type != vaultHMAC && m.level.hasWholeKeys() {
+	if k.Type != vaultHMAC {
 		t.hmacKeys = k.HMAC
 	}
 	all := m.withVersionKeys(k, t)
@@ -132,12 +82,9 @@ func (m *vaultMigration) withVersionKeys(k *vaultKey, t vaultTarget) []vaultTarg
 	if t.spec == kms.SymmetricDefault || k.Derived && t.usage == kms.SignVerify || !m.makesVersionKeys() {
 		return all
 	}
-	if !m.level.hasWholeKeys() {
-		all[0].firstVersion = t.lastVersion
-	}
 	for n := t.lastVersion - 1; n >= t.firstVersion; n-- {
 		all = append(all, vaultTarget{alias: fmt.Sprintf("%s-v%d", t.alias, n), spec: t.spec, usage: t.usage,
-			firstVersion: n, lastVersion: n, material: t.material, isCopy: m.level.hasWholeKeys()})
+			firstVersion: n, lastVersion: n, material: t.material, isCopy: true})
 	}
 	return all
 }
@@ -166,11 +113,6 @@ func (m *vaultMigration) findTargets(ctx context.Context, k *vaultKey, planned [
 		default:
 			return nil, err
 		}
-	}
-	isChosen := slices.Contains(m.rsaSignKeys, k.Name) || slices.Contains(m.rsaDecryptKeys, k.Name)
-	if k.isRSA() && !m.level.hasWholeKeys() && found[0].id == "" && !isChosen {
-		return nil, fmt.Errorf("an RSA key migrated below cluster level 3 is permanently limited to either signing "+
-			"or decryption: wait for level 3, or choose with --rsa-sign %s or --rsa-decrypt %[1]s", k.Name)
 	}
 	return found, nil
 }
@@ -208,81 +150,37 @@ func (m *vaultMigration) findExisting(ctx context.Context, k *vaultKey, t *vault
 		return fmt.Errorf("%s is pending deletion in Lockstep. %s", t.alias, vaultPrefixHint)
 	}
 	moved, isEmpty := here.MovedVersions, here.KeyState == kms.StatePendingImport && here.MovedVersions == nil
-	if moved == nil && !isEmpty && !m.level.hasWholeKeys() {
-		if moved, err = m.guessMovedVersions(ctx, here.KeyID, t); err != nil {
-			return err
-		}
-	}
 	// Vault may have retired all versions that are here. The description then tells that it is the same key.
-	isRetired := m.source != "" && here.Description == vaultKeyDescription(k.Name, m.source) && m.level.follows() &&
+	isRetired := m.source != "" && here.Description == vaultKeyDescription(k.Name, m.source) &&
 		len(moved) > 0 && slices.Max(moved) < t.firstVersion
 	t.id = here.KeyID
 	t.present = slices.DeleteFunc(moved, func(n int) bool { return n < t.firstVersion || n > t.lastVersion })
-	switch {
-	case len(t.present) > 0 || isEmpty || isRetired:
+	if len(t.present) > 0 || isEmpty || isRetired {
 		return nil
-	case t.spec != kms.SymmetricDefault && !m.level.hasWholeKeys():
-		return errors.New(t.alias + " already has a different version, and this type of key can have only one " +
-			"version until the cluster is upgraded to level 3. " + vaultPrefixHint)
 	}
 	return fmt.Errorf("%s in Lockstep has none of the Vault key's versions, so it may be another key with the same "+
 		"name. %s", t.alias, vaultPrefixHint)
 }
 
-// guessMovedVersions returns the versions of a key from Vault on a node of release 2, which does not name them. Only
-// the import can tell which version an asymmetric or HMAC key has.
-func (m *vaultMigration) guessMovedVersions(ctx context.Context, id string, t *vaultTarget) (moved []int, err error) {
-	if t.spec != kms.SymmetricDefault {
-		return []int{t.lastVersion}, nil
-	}
-	a, err := m.cluster.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: id,
-		IncludeKeyMaterial: "ALL_KEY_MATERIAL", Limit: kms.MaxKeyVersions})
-	if err != nil {
-		return nil, err
-	}
-	for n := t.firstVersion; n <= t.lastVersion; n++ {
-		if slices.ContainsFunc(a.Rotations, func(e kms.RotationEntry) bool {
-			return e.KeyMaterialDescription == vaultVersionDescription(n)
-		}) {
-			moved = append(moved, n)
-		}
-	}
-	return moved, nil
-}
-
 // noteLayout adds notes about where the versions of k are in the cluster, and about what they can be used for.
 func (m *vaultMigration) noteLayout(k *vaultKey, targets []vaultTarget, o *vaultOutcome) {
-	t, isWhole := targets[0], m.level.hasWholeKeys()
-	hasRetired := k.firstVersion(m.copyRetiredVersions) < k.MinDecryption
-	switch {
-	case isWhole && slices.ContainsFunc(targets, func(t vaultTarget) bool { return t.isCopy }):
+	t := targets[0]
+	if slices.ContainsFunc(targets, func(t vaultTarget) bool { return t.isCopy }) {
 		o.addNote("Each older version N is also a separate key that ends in -vN, for the REST and AWS APIs. The "+
 			"state and minimum versions of %s do not affect those keys.", t.alias)
-	case !isWhole && !k.isSymmetric() && k.firstVersion(m.copyRetiredVersions) < k.Latest:
-		o.addWarning("Below cluster level 3, a signing, RSA or HMAC key has only its newest version. Each older " +
-			"version N becomes a separate key, NAME-vN, which clients must request by that name. After the upgrade " +
-			"to level 3, run the command again to copy all versions into NAME.")
 	}
-	switch {
-	case isWhole && hasRetired:
+	if k.firstVersion(m.copyRetiredVersions) < k.MinDecryption {
 		o.addNote("Versions below %d are retired in Vault. They are copied, and can be used once you lower "+
 			"min_decryption_version in Lockstep.", k.MinDecryption)
-	case hasRetired:
-		o.addNote("Versions below %d, which Vault refuses, can be used in Lockstep.", k.MinDecryption)
-	}
-	if !isWhole && k.firstVersion(m.copyRetiredVersions) < k.MinEncryption {
-		o.addNote("min_encryption_version=%d is not copied below cluster level 3.", k.MinEncryption)
 	}
 	const oaep = "The key cannot decrypt with padding_scheme=pkcs1v15."
 	switch {
 	case !k.isRSA():
-	case !isWhole:
-		o.addNote("The key's only usage is %s, even at cluster level 3. "+oaep, t.usage)
 	case len(t.present) == 0:
 		o.addNote("Through the Vault API, the key signs and decrypts. For the other APIs its "+
 			"usage is %s. "+oaep, t.usage)
 	default:
-		o.addNote("The key's usage is %s. Through the Vault API, it signs and decrypts only if it was first migrated "+
-			"at cluster level 3; otherwise copy it again with a --prefix. "+oaep, t.usage)
+		o.addNote("The key's usage is %s. Through the Vault API, it signs and decrypts unless it was first migrated "+
+			"below cluster level 3. In that case, copy it again with a --prefix. "+oaep, t.usage)
 	}
 }

@@ -1,10 +1,7 @@
 package operatorcmd
 
 import (
-	"context"
-	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -52,47 +49,8 @@ become available immediately, and nodes can no longer roll back to the previous 
 runs an earlier release or is not responding.`,
 		Example: "  lockstep operator level take",
 	}
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTakeLevel, cli.NoRequest(a.takeLevel)),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTakeLevel, cli.NoRequest((*client.Client).TakeLevel)),
 		&kms.Empty{}, cli.ArgsInto(), statuscmd.PrintLevelRows)
-}
-
-// takeLevel fails if a level remains. Nodes of releases 2 and 3 report success when they know no further level, so
-// after an answer below the command's own level, the other members are asked.
-func (a commands) takeLevel(c *client.Client, ctx context.Context, opts ...client.Option) (*kms.LevelAnswer, error) {
-	answer, err := c.TakeLevel(ctx, opts...)
-	if err != nil {
-		return nil, err
-	}
-	seen := []*kms.LevelAnswer{answer}
-	if answer.Next == 0 && answer.Taken < a.Level {
-		seen = a.levelsOfNodes(ctx, c)
-	}
-	for _, s := range seen {
-		if s != nil && s.Next > answer.Taken {
-			return nil, fmt.Errorf("the cluster is at level %d and has not advanced to level %d: %s; upgrade, start "+
-				"or remove those nodes, then try again", answer.Taken, s.Next, s.Reason)
-		}
-	}
-	return answer, nil
-}
-
-// levelsOfNodes asks the configured addresses, and the members if the caller may list them. A silent node gives nil.
-func (a commands) levelsOfNodes(ctx context.Context, c *client.Client) []*kms.LevelAnswer {
-	addrs := a.Addrs()
-	if listed, err := c.Members(ctx); err == nil {
-		for _, m := range listed.Members {
-			addrs = append(addrs, m.APIAddr)
-		}
-	}
-	slices.Sort(addrs)
-	addrs = slices.Compact(addrs)
-	return cli.AskEach(ctx, a.App, addrs, func(c *client.Client, ctx context.Context) (*kms.LevelAnswer, error) {
-		h, err := c.Health(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return h.Level, nil
-	})
 }
 
 func (a commands) operatorLevelHold() *cobra.Command {

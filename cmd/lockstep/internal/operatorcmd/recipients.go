@@ -34,12 +34,8 @@ func readRecipients(cmd *cobra.Command, recipients []string, shares *int, thresh
 		if err != nil {
 			return nil, err
 		}
-		recipients[i] = keys[0]
-		if len(keys) > 1 {
-			// A node that runs Lockstep release 2 would encrypt the share to the first key only. The leading "# any
-			// of" line makes such a node refuse the request instead.
-			recipients[i], several = "# any of\n"+strings.Join(keys, "\n"), true
-		}
+		recipients[i] = strings.Join(keys, "\n")
+		several = several || len(keys) > 1
 		names = append(names, strings.Join(keys, " or "))
 		if keys[0] != strings.TrimSpace(value) {
 			if parsed, err := recipient.Parse(recipients[i : i+1]); err == nil {
@@ -79,6 +75,7 @@ func recipientKeys(number int, value string) ([]string, error) {
 	}
 	var keys []string
 	decoded, err := text.Decode(raw)
+	defer clear(decoded)
 	if err == nil {
 		keys, err = recipient.Lines(string(decoded))
 	} else {

@@ -80,7 +80,7 @@ then lost permanently.`,
 				return err
 			}
 			unsealed := answer.Done && g.Unseal(ctx, meta.Addr, r.KeyShares)
-			advice := backupcmd.OpenItemAdvice(ctx, a.App, meta.Addr, answer.Merges...)
+			advice := backupcmd.OpenItemAdvice(answer.Merges...)
 			if err := a.Print(answer, func(w io.Writer) { printRejoin(w, answer, advice, unsealed) }); err != nil {
 				return err
 			}

@@ -9,7 +9,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -47,9 +46,7 @@ see arguments while the command runs. The access key is printed only once.`,
 			if err == nil {
 				answer, err = c.CreateRootAccessKey(cmd.Context(), r)
 			}
-			if account != "" && kms.CodeOf(err) == kms.CodeInvalidRequest { // Earlier releases reject unknown fields.
-				return fmt.Errorf("--tenant needs release 5; specify an upgraded node with --addr: %w", err)
-			} else if err != nil {
+			if err != nil {
 				return err
 			}
 			return a.Print(answer, func(w io.Writer) {

@@ -124,7 +124,7 @@ If the number of voters would drop below three, the command asks for confirmatio
 	return cli.Calls(cmd, "SwitchoverSite", "ListSites")
 }
 
-// beginSwitchover sends a yes only when the cluster asks for one, because release 3 does not know that field.
+// beginSwitchover asks for a confirmation if the cluster wants one.
 func (a commands) beginSwitchover(ctx context.Context, c *client.Client, site string, yes bool) (
 	*kms.SitesAnswer, error) {
 	answer, err := c.SwitchoverSite(ctx, &kms.SwitchoverSiteRequest{Site: site})

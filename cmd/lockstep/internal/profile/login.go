@@ -13,6 +13,9 @@ import (
 	"strings"
 	"time"
 
+	awsarn "github.com/aws/aws-sdk-go-v2/aws/arn"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -41,8 +44,8 @@ type Role struct {
 
 // ParseRole returns the role that is given by its ARN, or by its name and an account.
 func ParseRole(role, account string) Role {
-	if parts := strings.SplitN(role, ":", 6); len(parts) == 6 {
-		account, role = parts[4], parts[5]
+	if parts, err := awsarn.Parse(role); err == nil {
+		account, role = parts.AccountID, parts.Resource
 	}
 	return Role{account, role[strings.LastIndex(role, "/")+1:]}
 }
@@ -85,7 +88,7 @@ func (s Store) Logins() (all []*Login) {
 		if filepath.Ext(l.file) != ".json" {
 			continue
 		}
-		content, err := readText(l.file)
+		content, err := text.ReadText(l.file, maxFileBytes)
 		if err == nil && json.Unmarshal(content, l) == nil && l.Version == loginVersion {
 			all = append(all, l)
 		}

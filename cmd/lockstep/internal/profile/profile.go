@@ -113,7 +113,7 @@ func Read(path string) (*Profile, error) {
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		file = filepath.Join(file, FileName)
 	}
-	content, err := readText(file)
+	content, err := text.ReadText(file, maxFileBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -252,18 +252,6 @@ func canonical(addr string) string {
 	}
 	return u.Scheme + "://" + strings.TrimSuffix(strings.ToLower(u.Host), port) +
 		strings.TrimRight(u.EscapedPath(), "/")
-}
-
-func readText(file string) ([]byte, error) {
-	raw, err := text.ReadFile(file, maxFileBytes)
-	if err != nil {
-		return nil, err
-	}
-	content, err := text.Decode(raw)
-	if err != nil {
-		return nil, fmt.Errorf("%s %w", file, err)
-	}
-	return content, nil
 }
 
 // writePrivate replaces a file atomically with one of mode 0600, and creates missing folders with mode 0700.

@@ -134,7 +134,7 @@ func (s Store) Default() string {
 	if s == "" {
 		return ""
 	}
-	name, _ := readText(s.defaultFile())
+	name, _ := text.ReadText(s.defaultFile(), maxFileBytes)
 	return strings.TrimSpace(string(name))
 }
 

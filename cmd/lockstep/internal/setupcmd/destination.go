@@ -1,7 +1,6 @@
 package setupcmd
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"path"
@@ -88,16 +87,6 @@ ProtectSystem=full
 	}
 	const head = "# Allows backups. Install in /etc/systemd/system/lockstep.service.d.\n[Service]\n"
 	return outfile.Replace(file, []byte(head+settings+writablePath(to)+"\n"), 0o644)
-}
-
-// hasOldDropIn reports whether a node's folder has a drop-in that makes systemd depend on the backup directory, or an
-// install.sh that can read only such a drop-in.
-func (p *plan) hasOldDropIn(n node) bool {
-	dropIn, err := readText(p.path(n.name, dropInFile))
-	script, _ := readText(p.path(n.name, "install.sh"))
-	isOld := !bytes.Contains(dropIn, []byte("\nProtectSystem=full")) ||
-		bytes.Contains(script, []byte("^ReadWritePaths"))
-	return err == nil && isOld && !n.sharesMachine(p.all)
 }
 
 // backupNote says what a node's destination needs before the node starts.

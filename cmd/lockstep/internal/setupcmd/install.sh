@@ -7,9 +7,6 @@ for file in *; do
   install.sh) ;;
   backup.conf)
     install -Dm644 -t /etc/systemd/system/lockstep.service.d backup.conf
-    grep -q '^ProtectSystem=full' backup.conf ||
-      echo "Warning: with this backup.conf, a failed backup share keeps the node from starting." \
-        "For instructions, repeat 'lockstep setup'." >&2
     dir=$(sed -n 's/%%/%/g; s/^#\{0,1\}ReadWritePaths="-\(.*\)"$/\1/p' backup.conf)
     data=$(sed -n 's/^data_dir: *//p' config.yaml)
     while [ ! -e "$data" ]; do data=$(dirname "$data"); done

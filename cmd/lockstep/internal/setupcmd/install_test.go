@@ -14,13 +14,11 @@ import (
 
 // The programs that would change this machine are stubs. integration/hosts runs the real ones.
 func TestInstallScriptWarnsAndStartsTheNode(t *testing.T) {
-	const current = "ProtectSystem=full\n#"
-	for name, c := range map[string]struct{ settings, dir, runuser, want string }{
-		"mounted":     {current, "/proc", "", ""},
-		"not mounted": {current, t.TempDir(), "", "is on this node's own disk"},
-		"failed":      {current, "/proc", "exit 1", "unless the user lockstep can write to /proc."},
-		"hung":        {current, "/proc", "exec tail -f /dev/null", "until /proc responds"},
-		"release 6":   {"", "/proc", "", "keeps the node from starting"},
+	for name, c := range map[string]struct{ dir, runuser, want string }{
+		"mounted":     {"/proc", "", ""},
+		"not mounted": {t.TempDir(), "", "is on this node's own disk"},
+		"failed":      {"/proc", "exit 1", "unless the user lockstep can write to /proc."},
+		"hung":        {"/proc", "exec tail -f /dev/null", "until /proc responds"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			folder, bin := t.TempDir(), t.TempDir()
@@ -31,7 +29,7 @@ func TestInstallScriptWarnsAndStartsTheNode(t *testing.T) {
 			}
 			for file, content := range map[string]string{
 				folder + "/install.sh":  string(installScript),
-				folder + "/backup.conf": "[Service]\n" + c.settings + writablePath(c.dir),
+				folder + "/backup.conf": "[Service]\nProtectSystem=full\n#" + writablePath(c.dir),
 				folder + "/config.yaml": "data_dir: " + folder + "/not/yet",
 				bin + "/install":        "#!/bin/sh",
 				bin + "/systemctl":      "#!/bin/sh\necho started",

@@ -254,15 +254,7 @@ func readNodes(file string) ([]node, error) {
 }
 
 func readText(file string) ([]byte, error) {
-	raw, err := text.ReadFile(file, maxListBytes)
-	if err != nil {
-		return nil, err
-	}
-	content, err := text.Decode(raw)
-	if err != nil {
-		return nil, fmt.Errorf("%s %w", file, err)
-	}
-	return content, nil
+	return text.ReadText(file, maxListBytes)
 }
 
 // readList returns the words of a file, without its comments.

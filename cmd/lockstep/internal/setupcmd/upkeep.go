@@ -138,7 +138,7 @@ func (p *plan) rememberUpkeep(dir string) error {
 
 // warnOfUpkeep names what the nodes lack. It reads their files, which may have been edited since an earlier run.
 func (p *plan) warnOfUpkeep(app *cli.App) {
-	var noBackups, noRetention, oldDropIn []string
+	var noBackups, noRetention []string
 	for _, n := range p.asked {
 		u, err := readUpkeep(p.path(n.name, configFile))
 		if err != nil {
@@ -147,8 +147,6 @@ func (p *plan) warnOfUpkeep(app *cli.App) {
 		}
 		if u.Backup.To == "" {
 			noBackups = append(noBackups, n.name)
-		} else if !systemDir.MatchString(u.Backup.To) && p.hasOldDropIn(n) {
-			oldDropIn = append(oldDropIn, n.name)
 		}
 		if retain, _ := time.ParseDuration(u.Audit.Retain); retain == 0 && u.Audit.RetainSize == 0 {
 			noRetention = append(noRetention, n.name)
@@ -160,13 +158,6 @@ func (p *plan) warnOfUpkeep(app *cli.App) {
 	} else if p.usesUnit() && systemDir.MatchString(to) {
 		app.Say("Warning: if " + to + " is on a share that fails, the nodes will not start under systemd. " +
 			"Use a directory below /mnt or /srv.")
-	}
-	if oldDropIn != nil {
-		app.Say("Warning: backup.conf or install.sh is outdated for " + strings.Join(oldDropIn, ", ") +
-			", so a failed backup share can keep a node from starting. Delete both files from each folder, and " +
-			"repeat this command with --backup-to. On installed nodes, copy the new backup.conf to " +
-			"/etc/systemd/system/lockstep.service.d, run 'systemctl daemon-reload', and restart and unseal one " +
-			"node at a time.")
 	}
 	if noBackups != nil {
 		app.Say("Warning: without --backup-to, no backups are scheduled on " + strings.Join(noBackups, ", ") +

@@ -13,11 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// approvalsLevel is the lowest level at which approvals can be on.
-const approvalsLevel = 5
-
 func judgeApprovals(ctx context.Context, d *doctor) error {
-	if l := d.Report.Level; d.Report.Approvals != nil || (l != nil && l.Taken < approvalsLevel) {
+	if d.Report.Approvals != nil {
 		return nil
 	}
 	// The metrics do not distinguish approvals that are off from those that cannot be read.

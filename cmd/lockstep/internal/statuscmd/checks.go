@@ -223,9 +223,6 @@ func judgeLimits(ctx context.Context, d *doctor) error {
 	if err != nil {
 		return err
 	}
-	if len(s.Limits) == 0 {
-		return errors.New("this check requires nodes that run release 5 or later")
-	}
 	d.Report.JudgeLimits(s.Limits)
 	return nil
 }

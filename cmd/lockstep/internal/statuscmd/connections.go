@@ -38,7 +38,7 @@ func judgeConnections(ctx context.Context, d *doctor) error {
 		}
 	}
 	if len(unknown) > 0 && err == nil {
-		return errors.New("not reported by " + strings.Join(unknown, ", ") + " (down, sealed or an older release)")
+		return errors.New("not reported by " + strings.Join(unknown, ", ") + " (down or sealed)")
 	}
 	return err
 }

@@ -93,17 +93,14 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 		}
 		if !h.CanServeCrypto || !h.CanWrite {
 			add("%s is not fully available (%s)", h.Name, cmp.Or(h.Reason, "no leader"))
-		} else if h.Members == 0 && members == nil {
-			add("%s runs an older release, so this check needs the permission lockstep:ReadMembers", h.Name)
 		}
 	}
 	if text := status.DescribeClusters(slices.Collect(maps.Values(heard))); text != "" {
 		add("%s", text)
 	}
 	voting := 0
-	for name, h := range heard {
-		listed := func(m kms.Member) bool { return m.Name == name && m.Voter && m.Healthy }
-		if h.Votes || h.Members == 0 && slices.ContainsFunc(members, listed) {
+	for _, h := range heard {
+		if h.Votes {
 			voting++
 		}
 	}

@@ -10,7 +10,6 @@ import (
 )
 
 func TestReasonsToWait(t *testing.T) {
-	older := func(c *status.Node) { c.Health = &client.Health{Name: "c", CanServeCrypto: true, CanWrite: true} }
 	for _, tt := range []struct {
 		voters         int
 		change         func(c *status.Node)
@@ -25,7 +24,6 @@ func TestReasonsToWait(t *testing.T) {
 			"c is not fully available", "c is not fully available"},
 		{3, func(c *status.Node) { c.Health.CanWrite = false }, "c is not fully available", "c is not fully available"},
 		{3, func(c *status.Node) { c.Health.Votes = false }, "2 of 3 voters", "2 of 3 voters"},
-		{3, older, "older release", ""},
 	} {
 		var nodes []status.Node
 		var members []kms.Member

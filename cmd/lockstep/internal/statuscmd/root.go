@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -28,7 +29,7 @@ func judgeRootKey(ctx context.Context, d *doctor) error {
 		return err
 	}
 	for _, line := range found.Events {
-		var e struct{ EventName, SourceIPAddress, ErrorCode string }
+		var e names.Record
 		if json.Unmarshal(line, &e) != nil || e.ErrorCode != "" {
 			continue
 		}

@@ -70,8 +70,7 @@ func printSiteStatus(w io.Writer, r *status.Report) {
 	switch {
 	case status.HasNamedSites(r.Sites):
 	case r.HasSites():
-		fmt.Fprintln(w, "A node's site is listed once the node has joined, at level 3 or later: see\n"+
-			"'lockstep operator status' and 'lockstep operator level'.")
+		fmt.Fprintln(w, "A node's site is listed once the node has joined: see 'lockstep operator status'.")
 		return
 	default:
 		fmt.Fprintln(w, "No node has a site. Give each node a site setting, and restart one at a time.")

@@ -103,7 +103,10 @@ func TestWarnings(t *testing.T) {
 			want: "http://node-0 is not responding: refused"},
 		"sealed": {change: func(n *status.Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
 		"reason": {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
-		"warned": {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
+		"warned": {change: func(n *status.Node) {
+			n.Health.Warnings = &[]wire.NodeWarning{
+				{Code: wire.WarningCertificateExpiry, Text: "the api certificate ends"}}
+		}, want: "node-0: the api certificate ends"},
 		"warned once": {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *status.Node) {
 			n.Health.Warnings = &[]wire.NodeWarning{{Code: wire.WarningCertificateExpiry,
 				Text: "the peer certificate ends"}}

@@ -50,7 +50,7 @@ func judgeTrails(ctx context.Context, d *doctor) error {
 		if silent <= 0 {
 			return nil
 		}
-		which = cmp.Or(strings.Join(found.UnreadableNodes, ", "), strconv.Itoa(silent)) // Release 7 names none.
+		which = cmp.Or(strings.Join(found.UnreadableNodes, ", "), strconv.Itoa(silent)) // A late node has no name here.
 	}
 	r.Warn(status.AuditUnreadable, which)
 	return nil

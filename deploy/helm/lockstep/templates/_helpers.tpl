@@ -54,22 +54,6 @@ value like its default, and write (.Values.group).name, which tolerates a missin
 {{- toJson $env }}
 {{- end }}
 
-{{- /*
-The variables that the installed StatefulSet lists twice, as earlier charts did for an overridden one. They must stay
-so, because a patch that removes one entry removes both.
-*/ -}}
-{{- define "lockstep.doubledEnv" }}
-{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "lockstep.name" .) }}
-{{- $seen := dict }}
-{{- $doubled := dict }}
-{{- range dig "spec" "template" "spec" "containers" list $installed }}
-{{- range ternary .env list (eq .name "lockstep") }}
-{{- $_ := set (ternary $doubled $seen (hasKey $seen .name)) .name true }}
-{{- end }}
-{{- end }}
-{{- toJson $doubled }}
-{{- end }}
-
 {{- /* These ports are empty if the nodes do not listen there. */ -}}
 {{- define "lockstep.vaultPort" }}
 {{- get (include "lockstep.env" . | fromJson) "LOCKSTEP_VAULT_LISTEN" | regexFind "[1-9][0-9]*$" }}

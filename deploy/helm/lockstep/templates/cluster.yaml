@@ -113,9 +113,8 @@ spec:
           env:
             # Helm 4 rejects a name that appears twice. Values can refer only to the variables before them.
             {{- $env := include "lockstep.env" . | fromJson }}
-            {{- $doubled := include "lockstep.doubledEnv" . | fromJson }}
             - name: LOCKSTEP_NAME
-              {{- if and (hasKey $env "LOCKSTEP_NAME") (not $doubled.LOCKSTEP_NAME) }}
+              {{- if hasKey $env "LOCKSTEP_NAME" }}
               value: {{ quote $env.LOCKSTEP_NAME }}
               {{- $_ := unset $env "LOCKSTEP_NAME" }}
               {{- else }}
@@ -134,7 +133,7 @@ spec:
               (list "LOCKSTEP_API_TLS_KEY_FILE" "/certs/$(LOCKSTEP_NAME)-api-key.pem")
               (list "LOCKSTEP_ADDR" "https://127.0.0.1:8200")
               (list "LOCKSTEP_CACERT" "/certs/ca.pem") }}
-            {{- if or (not (hasKey $env (first .))) (hasKey $doubled (first .)) }}
+            {{- if not (hasKey $env (first .)) }}
             - {name: {{ first . }}, value: {{ last . | quote }}}
             {{- end }}
             {{- end }}

@@ -75,10 +75,11 @@ func (d *Draft) TranslateFile(source string) (*Translation, error) {
 	}
 
 	documents, fit := t.fileDocuments(rules)
-	if !fit { // Release 7 accepted a file that fits without the outer mounts.
+	if !fit { // It may still fit without the outer mounts.
 		result.Remarks = d.dropOuterMounts()
 		t.areas = d.areas()
-		if documents, fit = t.fileDocuments(rules); !fit || documents == nil {
+		documents, fit = t.fileDocuments(rules)
+		if !fit || documents == nil {
 			return nil, errTooLong
 		}
 	}

@@ -169,7 +169,6 @@ func TestFileOmitsAnOuterMountWhoseExceptionsDoNotFit(t *testing.T) {
 	}
 }
 
-// Release 7 accepted such a file, because it never translated rules for an outer mount.
 func TestFileSaysThatAnOuterMountIsLeftOutForLength(t *testing.T) {
 	long := fileOf(repeated(91, "prod/data/%s%d read"))
 	for _, engine := range []Engine{KV, Transit} {

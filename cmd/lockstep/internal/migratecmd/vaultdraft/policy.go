@@ -119,7 +119,8 @@ func (d *Draft) PolicyARNs(p Policy) (arns []string) {
 func (d *Draft) writePolicy(s *script, p *Policy) {
 	var documents []*Document
 	rules, claimTags := d.bind(d.firstRoleWith(p), p.rules)
-	if documents, p.Review = d.translate(rules, claimTags, false); p.err != nil {
+	documents, p.Review = d.translate(rules, claimTags, false)
+	if p.err != nil {
 		review(&p.Review, "The policy cannot be read: %v.", p.err)
 	}
 	s.section("Policy "+p.Name, p.Review)

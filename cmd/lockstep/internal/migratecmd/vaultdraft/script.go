@@ -26,7 +26,7 @@ const scriptHead = `#!/bin/sh
 # allow more than in Vault. All these permissions apply only to the Vault API,
 # and only in the region that you migrated to.
 #
-# Templates become claim tags (level 5). A login fails if such a claim is
+# Templates become claim tags. A login fails if such a claim is
 # missing, or contains a slash or wildcard.
 #
 # Every Lockstep token can hash, create a child token, and read mount settings.
