@@ -41,6 +41,10 @@ func Tokens(text string) string {
 	return text
 }
 
+// serialDigits at the end of a word mark a name with a date or a counter, such as that of a temporary directory. Only
+// three in a million secret access keys end so.
+const serialDigits = 7
+
 // Text is like Tokens, but also replaces what may be a secret access key. Some random names look the same.
 func Text(text string) string {
 	if !hasLongRun(text, secretKeyLength) {
@@ -48,7 +52,8 @@ func Text(text string) string {
 	}
 	return longWords().ReplaceAllStringFunc(Tokens(text), func(word string) string {
 		isMixed := word != strings.ToLower(word) && word != strings.ToUpper(word)
-		if len(word) == secretKeyLength && isMixed && !strings.ContainsAny(word, "+_=") {
+		isNumbered := len(strings.TrimRight(word, "0123456789")) <= len(word)-serialDigits
+		if len(word) == secretKeyLength && isMixed && !isNumbered && !strings.ContainsAny(word, "+_=") {
 			return redacted
 		}
 		return word

@@ -40,6 +40,7 @@ func TestNamesStay(t *testing.T) {
 	for _, name := range []string{"", keyID, "arn:aws:sts::111122223333:assumed-role/app/ann@example.com",
 		"arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab", strings.Repeat("0a", 32),
 		"SHA256:" + secretKey, secretKey + "=", secretKey + "x", strings.Repeat("a", 43),
+		"/tmp/BackupOfTheProductionClusterInParis20270109/data",
 		"ann@example.com at https://id.example.com:8443/realms/a@b",
 		"lockstep1 is sealed: " + strings.Repeat("go on ", 30),
 		"lockstep1.kms-nodes.production.svc.cluster.local.example.internal:8300"} {
