@@ -165,7 +165,13 @@ func TestUpgradeAfterFailover(t *testing.T) {
 
 	a.Start()
 	k.awaitReason("quarantined", a)
-	k.wantText(true, "operator site rejoin a --yes")
+	k.c.Eventually(30*time.Second, "the rejoin", func(context.Context) error {
+		// The node's record has the address of that time, which every other call tries.
+		if said, err := k.run("lockstep operator site rejoin a --yes", k.Shares[:3]); err != nil {
+			return notYet("%s", said)
+		}
+		return nil
+	})
 	k.c.Unseal()
 	for key := range k.Ciphertexts {
 		check(t, roundTrip(background(t), key, a.Client(), b.Client()))
@@ -250,7 +256,7 @@ func TestOldVoterStopsOnlyTheFirstStart(t *testing.T) {
 	k.wantEveryKey(k.c.Nodes[:2]...)
 	k.c.Eventually(30*time.Second, "doctor names the old node", func(context.Context) error {
 		said, _ := k.run("lockstep doctor", nil)
-		if !strings.Contains(said, "node node-2 runs release 1") {
+		if !strings.Contains(said, "Next step:\n! node node-2 runs release 1") {
 			return notYet("%s", said)
 		}
 		return nil

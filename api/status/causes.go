@@ -39,6 +39,7 @@ var causes = []cause{
 	{auditBlocked, []*Kind{auditSink, auditDegraded, space}, auditSymptoms},
 	{digestSplit, []*Kind{toldDigestSplit}, []*Kind{noQuorum}},
 	{partition, []*Kind{toldPartition}, []*Kind{unheard, bearing, noMajority, joining}},
+	{oldPeer, nil, []*Kind{versions}}, // Unsealing or reconnecting that node would not help.
 	{emptied, nil, append([]*Kind{toldMembership}, quorumSymptoms...)},
 	{stalled, []*Kind{peerNetwork, isolated}, []*Kind{QuorumMissed, AuditUnreadable, noQuorum, noLease, behind, unheard,
 		bearing}},

@@ -67,7 +67,7 @@ var (
 			"is denied, give the audit file to the node's user, and set nocreate if you use logrotate")
 	belowFloor = reason("level_not_taken", "not accepting writes, because the cluster is below level 6",
 		"a leader of release 10 raises the level. Make an upgraded node the leader with 'lockstep operator "+
-			"transfer-leader NODE'")
+			"transfer-leader NODE'. That ends any rollback to a release before 6, so save a backup first")
 	clock = reason("clock", "the clock disagrees with the clocks of most voters",
 		"either side may be wrong. Run 'date -u' on every node, and compare it with a clock that you trust. Repair "+
 			"the time synchronization of the wrong machines, and never set a correct clock to match them")

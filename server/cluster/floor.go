@@ -17,8 +17,8 @@ import (
 // know what older releases can read.
 
 var belowFloorReason = fmt.Sprintf("the cluster's data is below level %d, so this node accepts no changes until a "+
-	"leader of release %d has raised it: 'lockstep operator transfer-leader NODE' moves the leadership", level.Floor,
-	level.ThisRelease)
+	"leader of release %d has raised it for good: save a backup, and move the leadership with 'lockstep operator "+
+	"transfer-leader NODE'", level.Floor, level.ThisRelease)
 
 // raiseToFloor takes all missing levels up to the floor. It waits for no member, because removing a dead one is itself
 // a change. Each level gets its record, because the times at which levels 4 and 5 were taken still matter.
