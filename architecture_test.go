@@ -88,8 +88,8 @@ var rules = []rule{
 
 // exceptions lists what single packages may import although a rule forbids it.
 var exceptions = map[string][]string{
-	// These packages add only golang.org/x/text, and none of their types is part of the client's API.
-	"api/client": {"internal/dial", "internal/text"},
+	// This package adds no dependency, and none of its types is part of the client's API.
+	"api/client": {"internal/dial"},
 	// These commands read the files of backups and of stopped nodes.
 	"cmd/lockstep/internal/backupcmd": {"server/backup/...", "server/offline", "storage", "fsm/level"},
 	// This one copies objects as a client of two KMIP servers.

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 const (
@@ -102,7 +100,5 @@ func (f watchedFile) read() []byte {
 		return nil
 	}
 	content, _ := io.ReadAll(io.LimitReader(file, maxPEMBytes))
-	defer clear(content)
-	decoded, _ := text.Decode(content)
-	return decoded
+	return onlyASCII(content)
 }

@@ -6,11 +6,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
-
-	"github.com/lockstep-kms/lockstep/internal/text"
+	"slices"
+	"unicode"
 )
 
-// readFile returns the text in a file or a pipe. Its errors omit the path, which may be a secret that was set by
+// readFile returns the ASCII text in a file or a pipe. Its errors omit the path, which may be a secret that was set by
 // mistake.
 func readFile(path string, limit int) (content []byte, err error) {
 	file, err := os.Open(path)
@@ -18,7 +18,6 @@ func readFile(path string, limit int) (content []byte, err error) {
 		defer file.Close()
 		content, err = io.ReadAll(io.LimitReader(file, int64(limit)+1))
 	}
-	defer clear(content)
 
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, e.Err
@@ -26,12 +25,11 @@ func readFile(path string, limit int) (content []byte, err error) {
 	if len(content) > limit {
 		return nil, fmt.Errorf("it is too large: the limit is %d bytes", limit)
 	}
-	if err != nil {
-		return nil, err
-	}
-	decoded, err := text.Decode(content)
-	if err != nil {
-		return nil, fmt.Errorf("it %w", err)
-	}
-	return decoded, nil
+	return onlyASCII(content), err
+}
+
+// onlyASCII removes a byte order mark and the padding of UTF-16, which PowerShell writes. Tokens and PEM are ASCII, so
+// that is enough, and programs that use this package need no module beside it.
+func onlyASCII(content []byte) []byte {
+	return slices.DeleteFunc(content, func(b byte) bool { return b == 0 || b > unicode.MaxASCII })
 }
